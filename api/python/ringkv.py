@@ -50,6 +50,7 @@ import random
 import re
 import socket
 import ssl
+import struct
 import sys
 import threading
 import time
@@ -70,11 +71,11 @@ __version__ = "0.10.0"
 
 __all__ = [
     "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch", "Call",
-    "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral", "Error", "Event",
-    "Failure", "Follower", "GroupEntry", "IndexExistsError", "IndexNotFoundError", "IndexStatus", "InvalidRequestError", "Item",
-    "JournalChangedError", "JournalProblem", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError",
-    "OMITTED", "OutcomeUnknownError", "Position", "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch",
-    "Written",
+    "Client", "ConditionFailedError", "ConflictError", "ConsumerGroup", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral",
+    "Error", "Event", "Failure", "Follower", "GroupEntry", "IndexExistsError", "IndexNotFoundError", "IndexStatus", "InvalidRequestError",
+    "Item", "JournalChangedError", "JournalProblem", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError",
+    "NotAJournalError", "NotJSONError", "OMITTED", "OutcomeUnknownError", "Position", "ProtectedError", "RestoreIncompleteError",
+    "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]
 
 
@@ -192,6 +193,24 @@ class IndexExistsError(InvalidRequestError):
     """An index with this name has another prefix or other fields. A definition never changes, so create the index under another name."""
 
     code = "index_exists"
+
+
+class ProtectedError(InvalidRequestError):
+    """The key is the counter of a journal, or belongs to a consumer group. No ordinary write changes or deletes it."""
+
+    code = "protected"
+
+
+class NotAJournalError(InvalidRequestError):
+    """The key of an append exists, and is not the counter of a journal. If it should be one, run "ringkv journal adopt"."""
+
+    code = "not_a_journal"
+
+
+class RestoreIncompleteError(Error):
+    """A restore has left out keys of journals or consumer groups. It has written all other keys."""
+
+    code = "restore_incomplete"
 
 
 class AccessDeniedError(Error):
@@ -441,7 +460,7 @@ class Item:
     value: bytes  # b"" in a listing of keys only
     version: int  # it grows with every change of the key
     ttl: Optional[float] = None  # seconds until the key expires, if it does, and if it was read by get, list or query
-    content_type: Optional[str] = None  # only from get
+    content_type: Optional[str] = None  # from get; from list only if the key is protected, as the counter of a journal is
     content_encoding: Optional[str] = None  # only from get: such as "gzip", if its writer has said so; value is not decoded
     folded: bool = False  # only from list with a delimiter: it stands for all keys that begin with key, and has no value or version
 
@@ -591,8 +610,20 @@ class JournalProblem:
 
     @property
     def stopped(self) -> bool:
-        """Whether the journal waits for "ringkv journal resume"."""
+        """Whether the journal waits for "ringkv group skip", or for a restore of its missing entries."""
         return self.kind in ("trimmed", "changed")
+
+
+@dataclass(frozen=True)
+class ConsumerGroup:
+    """The definition of a consumer group. Its names are full ones, even if the client has a prefix."""
+
+    positions: str
+    journals: str
+    effects: Optional[Sequence[str]] = field(hash=False)  # None if they are unknown, and empty if the handler writes nothing
+    id: str  # "" for a group of 0.9.0 that no newer worker has adopted
+    state: str  # "starting", "active", "rolling_back" or "deleting"
+    version: int  # of the key with the definition
 
 
 @dataclass(frozen=True)
@@ -601,7 +632,7 @@ class TrimResult:
 
     deleted: int  # the number of entries; with dry_run, those that would be deleted
     before: int  # the entries from this number on were kept
-    held_by: Optional[str]  # the element of positions that has lowered before, if one has
+    held_by: Optional[str]  # the positions of the group that has lowered before, if one has
     future_stamp: Optional[datetime] = None  # that of entry before, if it lies in the future: only a trim with before passes that entry
 
 
@@ -611,8 +642,8 @@ class DeleteJournalResult:
 
     deleted: bool  # the counter, the entries and the positions are gone; with dry_run, they would be
     entries: int  # how many were deleted
-    held_by: Optional[str] = None  # the element of positions that has not handled the last entry
-    active: bool = False  # an entry is not old enough, or the journal or a position has changed meanwhile
+    held_by: Optional[str] = None  # the positions of a group that has not handled the last entry
+    active: bool = False  # an entry is not old enough, or the journal or a group has changed meanwhile
     future_entry: int = 0  # with active: an entry whose stamp lies in the future, or 0
     future_stamp: Optional[datetime] = None  # its stamp
 
@@ -646,7 +677,6 @@ class TrimmedError(Error):
     """The next entry of a journal was deleted or has expired. To accept the loss, follow after Position(first - 1, 0)."""
 
     first = 0  # the first number that is left; if no entry is left, the number that the next one will get
-    _left: Optional[Position] = None  # of an entry after the gap
 
 
 class JournalChangedError(Error):
@@ -657,7 +687,6 @@ class JournalChangedError(Error):
     """
 
     position: Position  # of the follower
-    _restarted = False  # the counter exists, and is below the position
 
 
 # --------------------------------------------------------------------------------------------------------------------------------- _hook.py
@@ -2568,6 +2597,7 @@ class _Operations:
         self._if: List[Dict[str, Any]] = []
         self._then: List[_Op] = []
         self._else: Optional[List[_Op]] = None
+        self._managed = False  # the operations may change protected keys
 
     def if_version(self: Ops, key: Data, version: int) -> Ops:
         """Requires that the key has this version; 0 means that it is absent."""
@@ -2752,6 +2782,8 @@ class _Operations:
         body: Dict[str, Any] = {"if": self._if, "then": [o.json(prefix) for o in self._then]}
         if self._else is not None:
             body["else"] = [o.json(prefix) for o in self._else]
+        if self._managed:
+            body["managed"] = True
         headers = {"Content-Type": "application/json"}
         if reservation:
             headers["Ringkv-Reservation"] = reservation
@@ -3536,6 +3568,15 @@ def _run_transaction(client: _TxClient, fn: Callable[[Tx], T], limit: float) -> 
 # Reads the counter and the time stamps of a journal.
 
 
+# The content types of protected keys, as in internal/keyformat. The id of its journal follows that of a counter.
+_COUNTER_TYPE = "application/vnd.ringkv.journal;id="
+_POSITION_TYPE, _GROUP_TYPE = "application/vnd.ringkv.position", "application/vnd.ringkv.group"
+
+
+def _is_protected(item: Item) -> bool:
+    return item.content_type in (_POSITION_TYPE, _GROUP_TYPE) or (item.content_type or "").startswith(_COUNTER_TYPE)
+
+
 def _point_in_time(when: Union[datetime, timedelta]) -> datetime:
     if isinstance(when, timedelta) and when > timedelta():
         return datetime.now(timezone.utc) - when
@@ -3585,7 +3626,7 @@ class _Journal:
         low, high, result = 0, last, last  # the entries up to low are earlier; those above high are not, and the first follows result
         while low < high:
             middle = (low + high) // 2
-            entry = self._first(middle + 1, high)
+            entry = self.first(middle + 1, high)
             if entry is None:
                 high = middle
             elif self._stamp(entry, stamp)[0] < since:
@@ -3594,7 +3635,7 @@ class _Journal:
                 high, result = middle, entry.number - 1
         return result
 
-    def _first(self, low: int, high: int) -> Optional[Entry]:
+    def first(self, low: int, high: int) -> Optional[Entry]:
         """The first entry whose number lies within these inclusive bounds."""
         start, end = _entry_key(self.key, low), _entry_key(self.key, high + 1)
         while item := next(self._client.list(self.key + b"/", start=start, end=end, limit=1, timeout=self._timeout), None):
@@ -3754,9 +3795,7 @@ class Follower:
         at = self._at()
         if at and count < at.number:
             how = f"the counter is at {count}, below the position {at}: a restore or a writer has reset it"
-            advice = "If there are entries above the counter, first follow docs/stopped-journals.md to set it to the number of the highest one"
-            self._error = error = self._changed(at, f"{how}. {advice}")
-            error._restarted = counter is not None
+            self._error = self._changed(at, how)
         elif at and found and found[0].number == at.number and at.version not in (0, found[0].position.version):
             version = found[0].position.version
             self._error = self._changed(at, f"the entry at position {at} has the version {version}: a restore or a writer has replaced it")
@@ -3814,7 +3853,7 @@ class Follower:
         if gap and wanted == lacked and at:
             how = f"entry {wanted} was deleted or has expired, and the journal continues with entry {first}"
             self._error = error = TrimmedError(f"{self._op}: {how}. To accept the loss, follow after {first - 1}.0")
-            error.first, error._reason, error._left = first, how, found[-1].position if found else None
+            error.first, error._reason = first, how
 
     def _wait(self, until: float) -> bool:
         """Waits until the journal may have changed. Returns False if the time is over first, or the follower is closed."""
@@ -3874,6 +3913,9 @@ _ERRORS: Dict[str, Type[Error]] = {
     "cursor_too_old": CursorTooOldError,
     "index_not_found": IndexNotFoundError,
     "index_exists": IndexExistsError,
+    "protected": ProtectedError,
+    "not_a_journal": NotAJournalError,
+    "restore_incomplete": RestoreIncompleteError,
     "unauthorized": AccessDeniedError,
     "forbidden": AccessDeniedError,
     "disk_full": UnavailableError,
@@ -3885,7 +3927,7 @@ _ERRORS: Dict[str, Type[Error]] = {
 _TRY_AGAIN = {408: "request_timeout", 429: "too_many_requests"}
 
 # In the text of a problem with one of these codes, the full name of a key follows these words.
-_BEFORE_A_NAME = {"forbidden": " for ", "invalid_request": " did you mean "}
+_BEFORE_A_NAME = {"forbidden": " for ", "invalid_request": " did you mean ", "protected": "", "not_a_journal": ""}
 
 
 class _Call:
@@ -4058,7 +4100,7 @@ class _Call:
 
     def _without_prefix(self, detail: str, code: str, failed: List[Dict[str, Any]]) -> str:
         """The text of a problem, with the keys as the client names them."""
-        if words := _BEFORE_A_NAME.get(code):
+        if (words := _BEFORE_A_NAME.get(code)) is not None:
             return detail.replace(words + json.dumps(_text(self._prefix), ensure_ascii=False)[:-1], words + '"', 1)
         if not failed:
             return detail
@@ -4112,6 +4154,32 @@ def _get_each(
 
     ops = [_Op("get", name, None, {}) for name in names]
     return _many(client, "get_many", ops, item, alone, timeout)
+
+
+def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds]) -> int:
+    """See Client.delete_prefix. It lists the keys twice, so that it needs no memory for them."""
+    if not _bytes(prefix, "prefix"):
+        raise InvalidRequestError("delete_prefix: the prefix is empty")
+    op = _quoted("delete_prefix", prefix)
+    if protected := next(filter(_is_protected, client.list(prefix, keys_only=True, timeout=timeout)), None):
+        raise ProtectedError(
+            f'{op}: {protected.key!r:.80} belongs to a journal or a consumer group: first use delete_journal, or "ringkv group delete"'
+        )
+    listing, gone = client.list(prefix, keys_only=True, timeout=timeout), 0
+    items: Sequence[Item]
+
+    def delete(kv: _BatchClient, i: int, left: float) -> bool:
+        key = items[i].key
+        try:
+            Txn(kv).if_version(key, items[i].version).delete(key)._run(_quoted("delete", key), None, left)
+            return True
+        except ConditionFailedError as e:
+            return e.version == 0
+
+    while items := list(itertools.islice(listing, 1000)):
+        ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
+        gone += sum(_all(_many(client, op, ops, lambda _, result: True, delete, timeout)))
+    return gone
 
 
 def _many(
@@ -4209,12 +4277,16 @@ def _batch_result(client: _Requester, op: _Op, result: Dict[str, Any], batch: _A
 # The keys that a consumer group stores, and the status of a journal in a group.
 
 
-_FOLDER = "group/journals"  # the key below the positions of a group that has the path to its journals
-_PROBLEMS, _LIVE = "problems/", "live/"  # folders below the positions of a group, as in the Go SDK
+_DEFINITION, _ENDED = "group/journals", "group/ended"  # keys below the positions of a group, as in the Go SDK
+_PROBLEMS, _LIVE = "problems/", "live/"  # folders there
 _WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
+_GROUPS = "/v1/consumer-groups"
+_PROBED = 32  # entries that one request reads for their versions. Each may have a large value
 
 # A later request may succeed after these errors.
 _PASSING = (UnavailableError, OutcomeUnknownError, ConflictError, CursorTooOldError)
+
+_Row = Tuple[str, Optional[Item], Optional[Item], Optional[Item]]  # a name, with its counter, position and problem
 
 
 def _folder(what: str, prefix: Data) -> str:
@@ -4222,6 +4294,48 @@ def _folder(what: str, prefix: Data) -> str:
     if not folder.endswith("/"):
         raise InvalidRequestError(f'{what} is {prefix!r:.80}: it must name a folder, and end with "/"')
     return folder
+
+
+def _upgrade_pending(op: str) -> InvalidRequestError:
+    """Stands for the answer of a node of 0.9.0, which knows neither managed transactions nor the list of groups."""
+    error = InvalidRequestError(f'{op}: this needs feature level 18: upgrade all nodes, and run "ringkv upgrade finish"')
+    error.code = "upgrade_pending"
+    return error
+
+
+def _list_groups(client: _Requester, op: str, timeout: Optional[Seconds]) -> List[ConsumerGroup]:
+    try:
+        found = client._send(_Request(op, "GET", _GROUPS, slow=True), timeout).json()["groups"] or ()
+    except InvalidRequestError as e:
+        if e.code == "method_not_allowed":
+            raise _upgrade_pending(op) from None
+        raise
+    return [ConsumerGroup(g["positions"], g["journals"], g.get("effects"), g.get("id", ""), g["state"], g["version"]) for g in found]
+
+
+def _journal_id(counter: Optional[Item]) -> Optional[str]:
+    """The id in the content type of a counter; None if it is absent or unmarked."""
+    kind = counter and counter.content_type or ""
+    return kind[len(_COUNTER_TYPE) :] if kind.startswith(_COUNTER_TYPE) else None
+
+
+def _if_same_journal(txn: Ops, counter: Item) -> Ops:
+    """Requires the journal's id. An unmarked counter has none, so it needs its version; an append that changes that also marks it."""
+    if _journal_id(counter) is None:
+        return txn.if_version(counter.key, counter.version)
+    return txn._require("key", counter.key, content_type=counter.content_type)
+
+
+@dataclass(frozen=True)
+class _Definition:
+    """The key _DEFINITION as it was read. A group of 0.9.0 has the id "" until it is adopted."""
+
+    version: int
+    members: Dict[str, Any]  # of its JSON, as in internal/keyformat. A worker writes back those that it does not know
+
+    @property
+    def active(self) -> bool:
+        return bool(self.members["state"] == "active")
 
 
 class _GroupClient(_BatchClient, Protocol):
@@ -4241,56 +4355,119 @@ class _Group:
         return [self.journals + name, self.positions + name, self.positions + _PROBLEMS + name]
 
     def status(self, name: str) -> _Status:
+        """Separate reads may show a journal as changed after an append or a delete. So it confirms that while the position is unmoved."""
         status = _Status(self, name, *self.client.get_many(self.keys(name), timeout=self._timeout))
-        if status.unstored:  # separate reads may show that after an append, or after a delete of the journal
-            status = _Status(self, name, *self.client._snapshot(self.keys(name), self._timeout))
+        while status.unstored:
+            earlier, counter = status, self.client.get(self.journals + name, timeout=self._timeout)
+            status = _Status(self, name, counter, *self.client.get_many(self.keys(name)[1:], timeout=self._timeout))
+            if _version(status.stored_position) == _version(earlier.stored_position):
+                break
         return status
 
-    def _path(self) -> bytes:
-        """The path from the positions to the journals, such as "../../ledger/". It takes their full names, so all clients agree."""
-        origin, target = (self.client._prefix + _bytes(folder, "folder") for folder in (self.positions, self.journals))
+    def put_position(self, txn: Ops, name: str, position: str) -> Ops:
+        """Only this put is managed, so the writes of a handler in the same transaction cannot change protected keys."""
+        return txn._do("put", self.positions + name, position.encode(), {"content_type": _POSITION_TYPE, "managed": True})
+
+    def place(self, txn: Txn, status: _Status, position: str) -> Txn:
+        """Writes a first or a converted position. Workers of 0.9.0 may have left a problem, which belongs to no such position."""
+        counter_key, position_key, problem_key = self.keys(status.name)
+        txn.if_version(position_key, _version(status.stored_position))
+        if status.counter:
+            txn.if_exists(counter_key)
+        if status.stored_problem:
+            txn.delete(problem_key)
+        return self.put_position(txn, status.name, position)
+
+    def converted(self, statuses: Sequence[_Status]) -> List[str]:
+        """The present form of positions of 0.9.0. A journal that a worker of 0.9.0 would stop as changed gets the id of no journal."""
+        positions = []
+        for status, version in zip(statuses, self.entry_versions([(status.name, status.handled) for status in statuses])):
+            replaced = status.old and status.handled and version and status.old.version not in (0, version)
+            changed = replaced or status.problem and status.problem.kind == "changed"
+            positions.append(f"{status.handled}@{'changed' if changed else status.id}")
+        return positions
+
+    def entry_versions(self, entries: Sequence[Tuple[str, int]]) -> Iterator[int]:
+        """Takes the names of journals with numbers, and yields 0 for an absent entry."""
+        keys = [_entry_key(_bytes(self.journals + name, "key"), number) for name, number in entries]
+        for i in range(0, len(keys), _PROBED):
+            yield from map(_version, self.client.get_many(keys[i : i + _PROBED], timeout=self._timeout))
+
+    # The definition
+
+    def path_to(self, prefix: str) -> bytes:
+        """The path from the positions to a prefix, such as "../../ledger/". It takes their full names, so all clients agree."""
+        origin, target = (_full(self.client._prefix, name) for name in (self.positions, prefix))
         shared = origin.rfind(b"/", 0, len(os.path.commonprefix([origin, target]))) + 1
         return b"../" * origin[shared:].count(b"/") + target[shared:]
 
-    def check_folder(self) -> bool:
-        """Returns whether the group has stored its folder of journals, and raises if that is another one."""
-        stored = self.client.get(self.positions + _FOLDER, timeout=self._timeout)
-        if stored is None or stored.value == self._path():
-            return stored is not None
-        prefix = _text(self.client._prefix)
-        folder, path = prefix + self.positions, _text(stored.value)
+    def follow(self, path: str) -> bytes:
+        """Is the inverse of path_to, but returns a full name."""
+        folder = _full(self.client._prefix, self.positions)
         while path.startswith("../") and folder:
-            folder, path = folder[: folder.rfind("/", 0, -1) + 1], path[3:]
-        raise InvalidRequestError(
-            f"the group {self.positions!r} consumes the journals in {(folder + path).removeprefix(prefix)!r}, not those in {self.journals!r}: "
-            "correct the folder, or give it positions of its own. "
-            f"If the stored folder is wrong, or the journals have moved, stop the workers and delete the key {self.positions + _FOLDER!r}"
+            folder, path = folder[: folder.rfind(b"/", 0, -1) + 1], path[3:]
+        return folder + _bytes(path, "path")
+
+    def definition(self) -> Optional[_Definition]:
+        return self.decode(self.client.get(self.positions + _DEFINITION))
+
+    def decode(self, stored: Optional[Item]) -> Optional[_Definition]:
+        """Raises if the group consumes another folder."""
+        if stored is None:
+            return None
+        try:
+            members = stored.json() if stored.content_type == _GROUP_TYPE else {"journals": _text(stored.value), "state": "active"}
+            members = {"id": "", "state": "", **members}
+            journals = self.follow(members["journals"])
+        except (ValueError, LookupError, TypeError, AttributeError):
+            raise InvalidRequestError(f'the definition of the group {self.positions!r} is damaged: run "ringkv group rollback"') from None
+        if journals != _full(self.client._prefix, self.journals):
+            raise self.other_folder(journals)
+        return _Definition(stored.version, members)
+
+    def other_folder(self, journals: bytes) -> InvalidRequestError:
+        return InvalidRequestError(
+            f"the group {self.positions!r} consumes the journals in {_text(journals.removeprefix(self.client._prefix))!r}, not those in "
+            f"{self.journals!r}: correct the folder, or give it positions of its own"
         )
 
-    def claim_folder(self) -> None:
-        """Stores the folder. It first checks that the journals do not lie deeper, so that this mistake leaves nothing to delete."""
-        stray = None
-        for item in self.client.list(self.journals, start=self.journals + "\0", delimiter="/"):
-            name = item.key[len(self.journals) :]
-            if item.folded:
-                stray = stray or self.examine_folder(name)[0]
-            elif _has_tag(_full(self.client._prefix, item.key)):
-                break
-        else:
-            if stray and stray.error:
-                raise stray.error
-        try:
-            self.client.txn().if_absent(self.positions + _FOLDER).put(self.positions + _FOLDER, self._path()).commit()
-        except ConditionFailedError:
-            self.check_folder()
+    # Finding journals
+
+    def rows(self, gives_up: Callable[[Exception], bool], advanced: Callable[[], None]) -> Iterator[_Row]:
+        """Yields the names directly below the journals, the positions and the problems in their order, each with its item in all three.
+
+        After an error that may pass it continues, unless gives_up. Under a token's limit, a scan that began anew might never end.
+        """
+
+        def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
+            last = ""
+            while True:
+                try:
+                    for item in self.client.list(folder, start=last or folder + "\0", delimiter="/"):
+                        if item.key != last:
+                            yield _bytes(item.key[len(folder) :], "key"), folder, item
+                            last = item.key
+                            advanced()
+                    return
+                except _PASSING as e:
+                    if gives_up(e):
+                        raise
+
+        folders = self.keys("")
+        for name, found in itertools.groupby(heapq.merge(*map(names, folders)), lambda row: row[0]):
+            items = {folder: item for _, folder, item in found}
+            yield _text(name), items.get(folders[0]), items.get(folders[1]), items.get(folders[2])
+
+    def may_be_journal(self, name: str) -> bool:
+        return not name.endswith("/") and _has_tag(_full(self.client._prefix, self.journals + name))
 
     def examine_folder(self, folder: str) -> Tuple[Optional[JournalProblem], bool]:
         """Returns the problem of a folder directly below the journals, and whether it contains entries.
 
         It has none if it is that of a journal, or is gone: a listing may have missed the counter of a first append, or precede a delete.
         """
-        counter = self.client.get(self.journals + folder[:-1]) if folder != "/" else None
-        if counter and _Status(self, folder[:-1], counter, None, None).is_journal():
+        status = self.status(folder[:-1]) if folder != "/" else None
+        if status and status.counter and status.is_journal():
             return None, False
         problem = None
         for item in self.client.list(self.journals + folder, keys_only=True):
@@ -4309,7 +4486,7 @@ class _Group:
         error = InvalidRequestError(
             f"{_quoted('the folder', self.journals + folder)} contains keys that belong to no journal directly below "
             f"{self.journals!r:.80}. If journals lie one folder deeper, name that folder as their prefix. "
-            "The name of a journal must not contain a slash. If a counter was deleted, restore it"
+            "The name of a journal must not contain a slash"
         )
         return JournalProblem(folder, "invalid", str(error), error)
 
@@ -4318,42 +4495,61 @@ class _Status:
     """A journal's counter, and what a group has stored about it, as they were read or written."""
 
     def __init__(self, group: _Group, name: str, counter: Optional[Item], position: Optional[Item], problem: Optional[Item]) -> None:
+        self.name = name
         self.counter, self.stored_position, self.stored_problem = counter, position, problem  # the problem may be of an earlier position
+        self.id = _journal_id(counter) or "0"
         self.last = self.handled = 0  # the numbers of the counter and of the position
-        self.position: Optional[Position] = None
+        self.old: Optional[Position] = None  # the position, if it has the form of 0.9.0
         self.problem: Optional[JournalProblem] = None
-        self.restarted = False  # the counter has been seen below the position
-        self.folder_stored = False  # _FOLDER has existed after these were read
-        self.unstored = False  # problem is such a counter, or an absent one, and no worker has stored that yet
+        self.unstored = False  # problem says that the journal has changed, and no worker has stored that yet
+        self.unmarked = False  # problem says only that the counter is an ordinary number, in which the group has no position
         try:
             self.last = _Journal(group.client, "consume", group.journals + name, None).count(counter)
             if position:
-                self._decode(name, group.positions + name, position)
+                self._judge(position, self._decode(position))
+            elif counter and _journal_id(counter) is None:
+                self.unmarked = True
+                raise InvalidRequestError(f'{counter.key!r:.80} is no journal: if it should be, run "ringkv journal adopt"')
         except InvalidRequestError as e:
             self.problem = JournalProblem(name, "invalid", str(e), e)
-            return
-        self.note_counter(name, self.last, counter is not None)
 
-    def note_counter(self, name: str, counter: int, exists: bool) -> None:
-        """Stops the journal if a counter is below the position. An absent one may still be restored with all its entries."""
-        known = self.problem
-        if counter < self.handled and (not known or known.kind == "failing" or known.stopped and exists and not self.restarted):
-            how = f"the counter is at {counter}, below the position {self.position}: a restore or a writer has reset it"
-            error = JournalChangedError(how)
-            error.position = self.position or Position.START
-            self.problem = JournalProblem(name, "changed", how, error)
-            self.restarted = exists
-            self.unstored = True
-
-    def _decode(self, name: str, key: str, position: Item) -> None:
-        try:
-            self.position = Position.parse(position.value)
-        except InvalidRequestError as e:
-            raise InvalidRequestError(f"{_quoted('the key', key)} has an invalid {e}") from None
-        self.handled = self.position.number
+    def _decode(self, position: Item) -> str:
+        """Returns the id in the position."""
         with contextlib.suppress(ValueError, LookupError, TypeError):
             if self.stored_problem and (stored := self.stored_problem.json())["position"] == position.text:
-                self.problem, self.restarted = JournalProblem(name, stored["kind"], stored["reason"]), bool(stored.get("restarted"))
+                self.problem = JournalProblem(self.name, stored["kind"], stored["reason"])
+        if (found := re.fullmatch(rb"([0-9]{1,19})@(.+)", position.value)) and int(found[1]) <= _MAX_INT:
+            self.handled = int(found[1])
+            return _text(found[2])
+        try:
+            self.old = Position.parse(position.value)
+        except InvalidRequestError:
+            raise InvalidRequestError(f"{_quoted('the key', position.key)} has the invalid position {position.value!r:.80}") from None
+        self.handled = self.old.number
+        return self.id
+
+    def _judge(self, position: Item, journal_id: str) -> None:
+        """Stops the journal unless it is the one that the position belongs to."""
+        if self.problem and self.problem.kind == "changed":  # that holds, even if the counter reaches the position again
+            return
+        if not self.counter and (self.handled or not self.old):
+            how = f"the counter is absent, but the position is {_text(position.value)}"
+        elif journal_id != self.id:
+            how = f"the position {_text(position.value)} belongs to another history of the journal, which has the id {self.id}"
+        elif self.last < self.handled:
+            how = f"the counter is at {self.last}, below the position {_text(position.value)}"
+        else:
+            return
+        self.problem, self.unstored = JournalProblem(self.name, "changed", how, self.changed(how)), True
+
+    def changed(self, text: str) -> JournalChangedError:
+        error = JournalChangedError(text)
+        error.position = self.at()
+        return error
+
+    def at(self) -> Position:
+        """The position, as a Follower takes it."""
+        return Position(self.handled, 0) if self.handled else Position.START
 
     def is_journal(self) -> bool:
         """Whether the name is that of a journal, or was one when the group stored its position."""
@@ -4395,10 +4591,6 @@ class _Due:
         self.read: Optional[_SharedRead] = None  # for its next turn
         self.retrying = False  # its turn holds one of the slots for retries
         self.resumed: Optional[threading.Event] = None  # is set when an operator resumes it; None unless its turn is slow
-
-        # The values and versions of its counter in the watch: the last one, and the last one that was not above its predecessor.
-        self.counter: Optional[Position] = None
-        self.low_counter: Optional[Position] = None
 
         # Only health depends on these. After a takeover it is scanning until a turn has looked at it, and then catching up.
         self.seen: List[Tuple[int, float]] = []  # ascending: the entries up to each number have waited since its time
@@ -4458,17 +4650,6 @@ class _DueJournals:
                 journal.inherited = number
                 self._set_phase(journal, _SCANNING)
             journal.saw(number, min(scan.since if scan else math.inf, time.monotonic()))
-            return True
-
-    def add_counter(self, name: str, counter: Position) -> bool:
-        """Is add for a put of the counter."""
-        with self._changed:
-            if not self.add(name, counter.number):
-                return False
-            journal = self._journals[name]
-            if not journal.counter or counter.number <= journal.counter.number:
-                journal.low_counter = counter
-            journal.counter = counter
             return True
 
     def _push(self, name: str, pause: float) -> None:
@@ -4658,6 +4839,7 @@ class _SharedRead:
         self._lock = threading.Lock()  # is held while it reads
         self._statuses: Dict[str, _Status] = {}
         self._entries: Dict[str, List[Entry]] = {}  # of the journals that need no listing
+        self.definition: Optional[_Definition] = None  # as it was read after the statuses
         self._ended: Optional[float] = None
         for journal in waiting:
             if not journal.read and not journal.name.endswith("/"):
@@ -4671,7 +4853,7 @@ class _SharedRead:
                 self._read_statuses(group)
                 self._read_entries(group)
                 self._ended = time.monotonic()
-        if time.monotonic() > self._ended + _SHARED_READ:
+        if not self.definition or time.monotonic() > self._ended + _SHARED_READ:
             return None, None
         return self._statuses.pop(name, None), self._entries.pop(name, None)
 
@@ -4684,22 +4866,288 @@ class _SharedRead:
                     self._statuses[name] = status
 
     def _read_entries(self, group: _Group) -> None:
-        """Gets the entries from the position to the counter, if they are few. If one is missing or was replaced, a listing must decide."""
+        """Gets the definition, and the entries after each position if they are few. If one is missing, a listing must decide."""
         numbers = {
-            name: range(max(status.handled, 1), status.last + 1) for name, status in self._statuses.items()
-            if not status.problem and status.last and status.last - status.handled <= _SHORT_BACKLOG
+            name: range(status.handled + 1, status.last + 1) for name, status in self._statuses.items()
+            if not status.problem and status.last - status.handled <= _SHORT_BACKLOG
         }
         keys = [_entry_key(_bytes(group.journals + name, "key"), number) for name in numbers for number in numbers[name]]
-        results = iter(_get_each(group.client, [group.positions + _FOLDER, *keys], _SHARED_READ, batched=True))
-        folder = next(results)
-        for status in self._statuses.values():
-            status.folder_stored = isinstance(folder, Item)
+        results = iter(_get_each(group.client, [group.positions + _DEFINITION, *keys], _SHARED_READ, batched=True))
+        with contextlib.suppress(Error):
+            self.definition = group.decode(*_all([next(results)]))
         for name in numbers:
-            found, at = {number: next(results) for number in numbers[name]}, self._statuses[name].position or Position.START
-            handled = found.pop(at.number, None)
+            found = {number: next(results) for number in numbers[name]}
             entries = [Entry(Position(number, item.version), item.value) for number, item in found.items() if isinstance(item, Item)]
-            if len(entries) == len(found) and not isinstance(handled, Error) and (not handled or at.version in (0, handled.version)):
+            if len(entries) == len(found):
                 self._entries[name] = entries
+
+
+# --------------------------------------------------------------------------------------------------------------------------- _partitions.py
+# Orders keys by their partitions, so that a transaction of many keys needs few of them.
+
+
+_MASK = 2**64 - 1
+_PRIME1, _PRIME2, _PRIME3 = 0x9E3779B185EBCA87, 0xC2B2AE3D27D4EB4F, 0x165667B19E3779F9
+_PRIME4, _PRIME5 = 0x85EBCA77C2B2AE63, 0x27D4EB2F165667C5
+
+
+def _rotated(value: int, bits: int) -> int:
+    value &= _MASK
+    return (value << bits | value >> 64 - bits) & _MASK
+
+
+def _mixed(state: int, word: int) -> int:
+    return _rotated(state + word * _PRIME2, 31) * _PRIME1 & _MASK
+
+
+def _ring_hash(key: bytes) -> int:
+    """XXH64 of the key's tag, or of the key. Its top bits are the partition, so it sorts keys by partition in a ring of any size."""
+    tag = re.match(rb"[^{]*\{([^}]+)\}", key)
+    data, state = tag[1] if tag else key, _PRIME5
+    at = len(data) // 32 * 32
+    if at:
+        lanes = [_PRIME1 + _PRIME2, _PRIME2, 0, -_PRIME1]
+        for stripe in struct.iter_unpack("<4Q", data[:at]):
+            lanes = list(map(_mixed, lanes, stripe))
+        state = sum(map(_rotated, lanes, (1, 7, 12, 18)))
+        for lane in lanes:
+            state = (state ^ _mixed(0, lane)) * _PRIME1 + _PRIME4
+    state += len(data)
+    while at + 8 <= len(data):
+        state = _rotated(state ^ _mixed(0, int.from_bytes(data[at : at + 8], "little")), 27) * _PRIME1 + _PRIME4
+        at += 8
+    if at + 4 <= len(data):
+        state = _rotated(state ^ int.from_bytes(data[at : at + 4], "little") * _PRIME1, 23) * _PRIME2 + _PRIME3
+        at += 4
+    for byte in data[at:]:
+        state = _rotated(state ^ byte * _PRIME5, 11) * _PRIME1
+    for shift, factor in ((33, _PRIME2), (29, _PRIME3), (32, 1)):
+        state &= _MASK
+        state = (state ^ state >> shift) * factor
+    return state
+
+
+# -------------------------------------------------------------------------------------------------------------------------- _group_start.py
+# Creates a consumer group, adopts one of 0.9.0, and keeps a worker's effects in the definition.
+
+
+_PLACED = 250  # journals in one transaction. Each takes up to four of its 1,024 conditions and operations
+_SORTED = 32_000  # journals that are sorted by partition at a time. Two such sets are in memory
+_PLACERS = 8  # transactions that run at a time
+
+
+class _GroupStart:
+    """What a worker asks of its group, and the steps that bring the definition there. Any worker may repeat or continue each step."""
+
+    def __init__(self, group: _Group, effects: Union[Data, Iterable[Data], None], from_first_left: bool, from_now: bool) -> None:
+        self._group, self._client, self._key = group, group.client, group.positions + _DEFINITION
+        self._op = _quoted("consume", group.journals)
+        if from_first_left and from_now:
+            raise InvalidRequestError(f"{self._op}: from_first_left and from_now exclude each other")
+        self._from = "now" if from_now else "oldest" if from_first_left else "first"
+        self._effects: Optional[List[str]] = None  # as paths
+        if effects is not None:
+            prefixes = [effects] if isinstance(effects, (str, bytes)) else effects
+            self._effects = list(dict.fromkeys(self._effect_path(_text(_bytes(prefix, "a prefix in effects"))) for prefix in prefixes))
+        self._id = ""  # of the group, once it has been found
+
+    def _effect_path(self, prefix: str) -> str:
+        if not prefix:
+            raise InvalidRequestError(f'{self._op}: a prefix in effects is empty: pass one such as "sum/", or [] if handle writes nothing')
+        if prefix.startswith(self._group.positions):
+            raise InvalidRequestError(f"{self._op}: the effects {prefix!r:.80} lie below the positions: keep them in separate folders")
+        return _utf8(self._group.path_to(prefix), "the path from the positions to the effects")
+
+    def settle(self, rows: Callable[[], Iterator[_Row]], stopped: Callable[[], bool]) -> Optional[_Definition]:
+        """Returns the definition once a worker has nothing more to do for it; None if it has stopped first."""
+        while not stopped():
+            definition = self._group.definition()
+            if self._id and not self.is_own(definition):
+                raise InvalidRequestError(f"{self._op}: the group {self._group.positions!r} was deleted")
+            self._id = definition.members["id"] if definition else ""
+            with contextlib.suppress(ConditionFailedError):  # another worker or an operator has changed the definition
+                if not definition or not self._id:
+                    self._begin(definition)
+                elif definition.members["state"] == "starting":
+                    self._finish(definition, rows(), stopped)
+                elif definition.active and not self.admits(definition):
+                    self._write(definition.version, {**definition.members, "effects": self._all_effects(definition)})
+                else:
+                    return definition
+        return None
+
+    def is_own(self, definition: Optional[_Definition]) -> bool:
+        return definition is not None and definition.members["id"] == self._id
+
+    def admits(self, definition: Optional[_Definition]) -> bool:
+        """Whether the worker may handle entries: a rollback must know all its effects."""
+        if not definition or not definition.active or not self.is_own(definition):
+            return False
+        return self._effects is None or self._all_effects(definition) == definition.members.get("effects")
+
+    def _all_effects(self, definition: _Definition) -> List[str]:
+        known = definition.members.get("effects") or []
+        return known + [path for path in self._effects or () if path not in known]
+
+    def check_writes(self, definition: _Definition, ops: Sequence[_Op]) -> None:
+        """Raises unless a handler may do these. A worker that names no effects keeps to those of the definition."""
+        group, own = self._group, self._client._prefix
+        paths = definition.members.get("effects") if self._effects is None else self._effects
+        effects = None if paths is None else tuple(map(group.follow, paths))
+        positions = _Range(group.positions, "", "")
+        for op in ops:
+            key = op.cleared.prefix if op.cleared else op.key or b""
+            if op.cleared.overlaps(positions) if op.cleared else key in positions:
+                raise ValueError(f"the handler writes {_text(key)!r:.80}, which is below the positions: give them a folder of their own")
+            if effects is not None and not (own + key).startswith(effects):
+                raise ValueError(f"the handler writes {_text(key)!r:.80}, which is outside effects")
+
+    # The first step
+
+    def _begin(self, old: Optional[_Definition]) -> None:
+        """Writes the definition of a new group, or replaces that of 0.9.0."""
+        group = self._group
+        path = _utf8(group.path_to(group.journals), "the path from the positions to the journals")
+        if not old and (refusal := self._refusal()):
+            if group.definition():  # another worker has created the group meanwhile, and has written those keys
+                return
+            raise refusal
+        members: Dict[str, Any] = {"id": uuid.uuid4().hex, "journals": path, "state": "starting", "from": "first" if old else self._from}
+        if self._effects is not None:
+            members["effects"] = self._effects
+        self._write(old.version if old else 0, members)
+        if old:  # Workers of 0.9.0 scan when a member leaves. They then find a definition that is not theirs, and exit.
+            member = group.positions + _WORKERS + uuid.uuid4().hex
+            self._client.txn().put(member, "", ttl=1).commit()
+            self._client.txn().delete(member).commit()
+
+    def _refusal(self) -> Optional[InvalidRequestError]:
+        """Says why a worker must not create the group: its journals lie deeper, or it would repeat the effects of an earlier group."""
+        group, stray = self._group, None
+        for item in self._client.list(group.journals, start=group.journals + "\0", delimiter="/", keys_only=True):
+            name = item.key[len(group.journals) :]
+            if group.may_be_journal(name):
+                used = next(filter(self._has_keys, [group.positions, *self._effect_prefixes()]), None)
+                return None if used is None else InvalidRequestError(
+                    f'the group {group.positions!r} does not exist, but {used!r} has keys: check positions, or run "ringkv group create"'
+                )
+            if item.folded and not stray:
+                stray = group.examine_folder(name)[0]
+        return InvalidRequestError(stray.reason) if stray else None
+
+    def _effect_prefixes(self) -> List[str]:
+        return [_text(self._group.follow(path).removeprefix(self._client._prefix)) for path in self._effects or ()]
+
+    def _has_keys(self, prefix: str) -> bool:
+        """Whether there are positions, or effects with this prefix."""
+        positions = self._group.positions
+        if prefix == positions:
+            found = self._client.list(prefix, start=prefix + "\0", delimiter="/", keys_only=True)
+            return any(self._group.may_be_journal(item.key[len(prefix) :]) for item in found)
+        with contextlib.suppress(AccessDeniedError):  # a handler that only writes needs no permission to read
+            return any(not item.key.startswith(positions) for item in self._client.list(prefix, keys_only=True))
+        return False
+
+    def _write(self, version: int, members: Dict[str, Any]) -> None:
+        txn = self._client.txn().if_version(self._key, version).put(self._key, json.dumps(members), content_type=_GROUP_TYPE)
+        if members["state"] == "starting":  # an add to an absent key would leave it unprotected
+            ended = self._group.positions + _ENDED
+            tally = self._client.get(ended)
+            txn.if_version(ended, _version(tally)).put(ended, tally.value if tally else "0", content_type=_GROUP_TYPE)
+        txn._managed = True
+        try:
+            txn._run(self._op, None, None)
+        except InvalidRequestError as e:
+            if e._where == "/managed":
+                raise _upgrade_pending(self._op) from None
+            raise
+
+    # The positions
+
+    def _finish(self, definition: _Definition, rows: Iterator[_Row], stopped: Callable[[], bool]) -> None:
+        """Writes a position in every journal, and makes the group active. Threads write one set of journals while it lists the next."""
+        batches: Deque[List[_Status]] = collections.deque()
+        errors: List[BaseException] = []
+        threads: List[threading.Thread] = []
+
+        def place() -> None:
+            try:
+                while not errors and not stopped():
+                    try:
+                        batch = batches.popleft()
+                    except IndexError:
+                        return
+                    self._place(definition, batch)
+            except BaseException as e:
+                errors.append(e)
+
+        running = itertools.takewhile(lambda _: not errors and not stopped(), rows)
+        unplaced = filter(self._is_unplaced, (_Status(self._group, *row) for row in running if self._group.may_be_journal(row[0])))
+        while True:
+            statuses = list(itertools.islice(unplaced, _SORTED))
+            while threads:
+                threads.pop().join()
+            if not statuses:
+                break
+            statuses.sort(key=lambda status: _ring_hash(_full(self._client._prefix, self._group.positions + status.name)))
+            batches.extend(statuses[i : i + _PLACED] for i in range(0, len(statuses), _PLACED))
+            for _ in range(min(len(batches), _PLACERS)):
+                threads.append(threading.Thread(target=contextvars.copy_context().run, args=(place,), name="ringkv consume", daemon=True))
+                threads[-1].start()
+        if errors:
+            raise errors[0]
+        if not stopped():
+            members = {name: value for name, value in definition.members.items() if name != "from"}
+            self._write(definition.version, {**members, "state": "active"})
+
+    def _is_unplaced(self, status: _Status) -> bool:
+        """Whether a journal may need a position, or has one of 0.9.0. Turns report the others that are invalid."""
+        if len(_full(self._client._prefix, self._group.keys(status.name)[2])) > 1024:
+            return False
+        if status.problem and status.problem.kind == "invalid":
+            return status.unmarked
+        if status.stored_position:
+            return status.old is not None and bool(status.counter or status.handled)
+        return status.counter is not None
+
+    def _place(self, definition: _Definition, statuses: List[_Status]) -> None:
+        """Writes the positions of some journals in one transaction. If one has changed since it was listed, it reads all again."""
+        group = self._group
+        while True:
+            confirmed = (group.status(status.name) if status.unstored else status for status in statuses)
+            statuses = list(filter(self._is_unplaced, confirmed))
+            old, new = [status for status in statuses if status.old], [status for status in statuses if not status.old]
+            txn = self._client.txn().if_version(self._key, definition.version)
+            for status, position in zip(old + new, group.converted(old) + self._beginnings(definition, new)):
+                if position:
+                    group.place(txn, status, position)
+            try:
+                if txn._then:
+                    txn._run(self._op, None, None)
+                return
+            except ConditionFailedError as e:
+                if any(failure.key == self._key for failure in e.failed):
+                    raise
+            found = iter(self._client.get_many(key for status in statuses for key in group.keys(status.name)))
+            statuses = [_Status(group, status.name, *itertools.islice(found, 3)) for status in statuses]
+
+    def _beginnings(self, definition: _Definition, statuses: Sequence[_Status]) -> List[str]:
+        """The first position in each journal; "" for an unmarked number without entries, which may be a balance."""
+        begin = definition.members.get("from", "first")
+        probed = [status for status in statuses if status.unmarked or begin == "oldest"]
+        versions = self._group.entry_versions([(status.name, 1) for status in probed])
+        oldest = {status.name: 1 if version else self._oldest(status) for status, version in zip(probed, versions)}
+        positions = []
+        for status in statuses:
+            first = oldest.get(status.name, 1)
+            number = {"now": status.last, "oldest": first - 1 if first else status.last}.get(begin, 0)
+            positions.append("" if status.unmarked and not first else f"{number}@{status.id}")
+        return positions
+
+    def _oldest(self, status: _Status) -> int:
+        """The number of the first entry that is left; 0 if there is none."""
+        entry = _Journal(self._client, "consume", self._group.journals + status.name, None).first(1, status.last)
+        return entry.number if entry else 0
 
 
 # --------------------------------------------------------------------------------------------------------------------------- _group_turn.py
@@ -4720,7 +5168,7 @@ class _TurnWorker(Protocol):
     group: _Group
     due: _DueJournals
     ended: threading.Event
-    from_first_left: bool
+    start: _GroupStart
     timeout: Optional[float]
 
     @property
@@ -4735,8 +5183,6 @@ class _TurnWorker(Protocol):
 
     def report(self, problem: JournalProblem, once: bool = False) -> None: ...
 
-    def note_folder_gone(self) -> None: ...
-
     def spawn(self, task: Callable[[], None]) -> threading.Thread: ...
 
     def add_turn_threads(self) -> None: ...
@@ -4746,10 +5192,7 @@ class _JournalTurn:
     """Handles at most one page of a journal. It begins with what the cluster has stored, so a worker remembers no position."""
 
     _status: _Status
-    _at: Position  # what the next entry follows; 0.0 until the first entry that is left is known
-    # Without a position, nothing else would show that the journal was deleted meanwhile. So each write then requires that this key, an
-    # entry or the counter, still has this version.
-    _witness: Tuple[str, int]
+    _definition: _Definition
 
     def __init__(self, worker: _TurnWorker, due: _Due) -> None:
         self._worker, self._due, self._name = worker, due, due.name
@@ -4767,26 +5210,19 @@ class _JournalTurn:
             if self._name.endswith("/"):
                 return self._rest(*group.examine_folder(self._name))
             status, entries = read.start_of(group, self._name) if read else (None, None)
-            self._status = status = status or group.status(self._name)
-            self._at = status.position or (Position(0, 0) if self._worker.from_first_left and entries is None else Position.START)
-            self._witness = self._key, _version(status.counter)
-            if (low := self._due.low_counter) and status.position and 0 < status.position.version < low.version:
-                status.note_counter(self._name, low.number, True)  # appends may have passed the position since
-            if not status.counter and not status.stored_position:  # its entries are no journal, as in the middle of a delete by prefix
-                return "ignored"
-            if status.problem and status.unstored:
-                return self._fail(status.problem, restarted=status.restarted)
-            if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
-                return self._rest(status.problem, status.is_journal())
-            if not status.position and not status.folder_stored and not group.check_folder():  # its position may have been deleted too
-                self._worker.note_folder_gone()
-                return "ignored"
+            self._status = status or group.status(self._name)
+            # The definition comes last. If it is active then, a rollback has either finished, or will still replace this position.
+            definition = read.definition if read and status else group.definition()
+            if not definition or not self._worker.start.admits(definition):
+                return "ignored"  # the worker scans when the definition has changed
+            self._definition, status = definition, self._status
+            if result := self._without_entries():
+                return result
             self._worker.due.advanced(self._due, status.handled, status.last)
-            storable, more = status.position is not None and status.last > status.handled, False
+            storable, more = status.last > status.handled, False
             if entries is None:
-                entries, more = self._list()
-            if not entries and self._at.number > status.handled:
-                return self._begin_at_the_end()
+                follower = Follower(self._worker.client, self._key, status.at(), None, self._due.page)
+                entries, more = follower._page(), follower._behind
         except (TrimmedError, JournalChangedError) as e:
             return self._stop(e)
         except InvalidRequestError as e:
@@ -4800,11 +5236,20 @@ class _JournalTurn:
         self._due.unreadable = math.inf
         return self._handle(entries, more)
 
-    def _list(self) -> Tuple[List[Entry], bool]:
-        """Returns a page of entries, and whether more may follow."""
-        follower = Follower(self._worker.client, self._key, self._at, None, self._due.page)
-        self._at = follower._at() or self._at
-        return follower._page(), follower._behind
+    def _without_entries(self) -> Optional[_TurnResult]:
+        """Ends the turn if the status leaves nothing to handle. A stored "trimmed" does not, because the entry may have been restored."""
+        group, status, problem = self._worker.group, self._status, self._status.problem
+        if not status.counter and (not status.stored_position or status.old and not status.handled):  # its entries are no journal
+            return "ignored"
+        if problem and problem.kind == "invalid":
+            return self._rest(problem, status.is_journal())
+        if status.old:  # a worker of 0.9.0 has begun this journal during the adoption
+            with contextlib.suppress(ConditionFailedError):
+                group.place(self._worker.client.txn(), status, *group.converted([status])).commit()
+            return "more"
+        if problem and problem.kind == "changed":
+            return self._fail(problem) if status.unstored else self._rest(problem, True)
+        return None
 
     def _rest(self, problem: Optional[JournalProblem], needs_operator: bool) -> _TurnResult:
         """Reports a journal or folder in which there is nothing to do for a worker."""
@@ -4814,19 +5259,11 @@ class _JournalTurn:
             self._worker.wake(self._name + "/", 0)
         return "stopped" if needs_operator else "ignored"
 
-    def _begin_at_the_end(self) -> _TurnResult:
-        """Stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed."""
-        with contextlib.suppress(ConditionFailedError):
-            self._if_unmoved(self._worker.client.txn()).put(self._position_key, f"{self._status.last}.0").commit()
-        return "more"
-
     def _handle(self, entries: List[Entry], more: bool) -> _TurnResult:
         """Commits entries. It sizes the next page by this one, so that a slow handle does not read the same entries again and again."""
         worker, due, began, handled = self._worker, self._due, time.monotonic(), 0
         if self._status.stored_problem:
             due.share = 1
-        if entries:
-            self._take_witness(entries[-1].position)  # the first ones may be about to expire
         try:
             while handled < len(entries) and not worker.ended.is_set():
                 try:
@@ -4840,7 +5277,7 @@ class _JournalTurn:
                     due.share = 1
                     continue  # the turn must not end here, or each turn could end before a single entry is tried
                 handled += self._tried
-                worker.due.advanced(due, self._at.number, self._status.last)
+                worker.due.advanced(due, self._status.handled, self._status.last)
                 must_yield = due.resumed or time.monotonic() >= began + _JOURNAL_TURN and worker.due.any_due()
                 if handled < len(entries) and (must_yield or not worker.owns(self._name)):
                     return "more"
@@ -4860,14 +5297,13 @@ class _JournalTurn:
                 raise TimeoutError("the worker has given up this call")
             tx._deadline = math.inf  # each request has its own time limit, however long handle takes
             self._call_first(tx, entries[: max(self._tried // 2, 1)] if runs > 1 else entries)  # a shorter run meets fewer writes
-            if any(op.key == _bytes(self._position_key, "key") for op in tx._then):
-                raise ValueError(f"handle writes {self._position_key!r:.80}, which is the group's position: give the positions a folder of their own")
+            self._worker.start.check_writes(self._definition, tx._then)
             if self._status.stored_problem:
                 tx.delete(self._problem_key)
-            return self._if_unmoved(tx).put(self._position_key, str(entries[self._tried - 1].position))
+            return self._put_position(self._if_unmoved(tx), entries[self._tried - 1].number)
 
         result = _within(None, lambda: self._worker.client.run_transaction(transaction, timeout=self._worker.timeout))._result
-        self._at = entries[self._tried - 1].position
+        self._status.handled = entries[self._tried - 1].number
         self._status.stored_position = result.get(-1) if result else None
         self._status.stored_problem = None
         due.failing = False
@@ -4904,23 +5340,22 @@ class _JournalTurn:
             raise TimeoutError(f"handle has run for {took:.1f} s, but consume has timeout={limit:g}")
         return result
 
-    def _take_witness(self, entry: Position) -> None:
-        self._witness = _text(_entry_key(_bytes(self._key, "key"), entry.number)), entry.version
-
-    def _conditions(self) -> List[Tuple[str, int]]:
-        """The keys and versions that every write requires. The text of a position would not do: it can recur after a delete or a restore."""
-        position = self._status.stored_position
-        return [(self._position_key, position.version)] if position else [(self._position_key, 0), self._witness]
+    def _put_position(self, txn: Ops, number: int) -> Ops:
+        return self._worker.group.put_position(txn, self._name, f"{number}@{self._status.id}")
 
     def _if_unmoved(self, txn: Ops) -> Ops:
-        for key, version in self._conditions():
-            txn.if_version(key, version)
-        return txn
+        """Adds what every write requires. The text of a position would not do, because a rollback may write the same one again.
+
+        Without a position, only the id shows that the journal was not handled and deleted meanwhile.
+        """
+        status = self._status
+        txn.if_version(self._position_key, _version(status.stored_position))
+        return _if_same_journal(txn, status.counter) if status.counter and not status.stored_position else txn
 
     def _has_moved(self, error: Exception) -> bool:
-        """Whether a write has failed because another worker or an operator has moved the position, or has deleted the journal."""
+        """Whether a write has failed because another worker or an operator has moved the position."""
         failed = error.failed if isinstance(error, ConditionFailedError) else ()
-        return any(f.section == "if" and f.key == key and f.version != version for f in failed for key, version in self._conditions())
+        return any(f.section == "if" and f.key == self._position_key and f.version != _version(self._status.stored_position) for f in failed)
 
     # Problems
 
@@ -4928,13 +5363,12 @@ class _JournalTurn:
         return JournalProblem(self._name, kind, reason.partition("\n")[0][:1024], error)
 
     def _stop(self, error: Union[TrimmedError, JournalChangedError]) -> _TurnResult:
-        if isinstance(error, JournalChangedError):
-            return self._fail(self._problem("changed", error._reason, error), restarted=error._restarted)
-        if error._left:  # appends would change the counter faster than a problem can be stored
-            self._take_witness(error._left)
-        return self._fail(self._problem("trimmed", error._reason, error))
+        kind, stored = "trimmed" if isinstance(error, TrimmedError) else "changed", self._status.problem
+        if stored and stored.kind == kind:
+            return self._rest(stored, True)
+        return self._fail(self._problem(kind, error._reason, error))
 
-    def _fail(self, problem: JournalProblem, **details: int) -> _TurnResult:
+    def _fail(self, problem: JournalProblem) -> _TurnResult:
         """Stores and reports why the journal does not advance.
 
         Nothing is wrong if the position has moved meanwhile: an entry may be trimmed as soon as another worker has handled it.
@@ -4942,7 +5376,7 @@ class _JournalTurn:
         if self._worker.ended.is_set():
             return "failed"
         try:
-            self._store(problem, details)
+            self._store(problem, 0)
         except ConditionFailedError:
             return "more"
         except Error:  # the next turn stores it
@@ -4957,17 +5391,15 @@ class _JournalTurn:
         self._worker.report(problem)
         return "failed"
 
-    def _store(self, problem: JournalProblem, details: Mapping[str, int]) -> None:
-        """Writes a problem together with its position. It replaces no problem that this turn has not seen."""
+    def _store(self, problem: JournalProblem, entry: int) -> None:
+        """Writes a problem, and the position that it belongs to if there is none. It replaces no problem that this turn has not seen."""
         status = self._status
         txn = self._if_unmoved(self._worker.client.txn()).if_version(self._problem_key, _version(status.stored_problem))
         position = status.stored_position
-        if position and position.value == b"0.0":
-            position = None
-        if not position:  # from now on, the failed entry must not be trimmed in silence
-            txn.put(self._position_key, str(self._at))
-        fields = {"kind": problem.kind, "position": position.text if position else str(self._at), "reason": problem.reason}
-        text = json.dumps({**fields, **{name: value for name, value in details.items() if value}})
+        if not position:
+            self._put_position(txn, 0)
+        fields = {"kind": problem.kind, "position": position.text if position else f"0@{status.id}", "reason": problem.reason}
+        text = json.dumps({**fields, "entry": entry} if entry else fields)
         result = txn.put(self._problem_key, text, content_type="application/json").commit()
         status.stored_position = position or result.get(0)
         status.stored_problem = result.get(-1)
@@ -4980,7 +5412,7 @@ class _JournalTurn:
     def _report_slow_call(self, number: int, began: float) -> None:
         """Stores and reports a problem after each _STALL, until the call has returned.
 
-        If the position has moved, the call cannot commit any more, and its journal goes on without it.
+        If the position has moved or the journal is gone, the call cannot commit any more, and its journal goes on without it.
         """
         worker, queue = self._worker, self._worker.due
         woken = queue.mark_slow(self._due)
@@ -4993,9 +5425,9 @@ class _JournalTurn:
             problem = self._problem("failing", reason, None)
             try:
                 if not self._abandoned:
-                    self._store(problem, {"entry": number if number > self._at.number + 1 else 0})
+                    self._store(problem, number if number > self._status.handled + 1 else 0)
             except Error as e:
-                if self._has_moved(e):
+                if isinstance(e, ConditionFailedError) and any(failure.key != self._problem_key for failure in e.failed):
                     self._abandoned = True
                     queue.abandon(self._due)
             if not self._abandoned:
@@ -5019,7 +5451,8 @@ class _JournalTurn:
 
 _SCAN = 600.0  # the longest time for which a worker of a consumer group relies on its watch
 _SPARE = 64  # turns with such a call that do not count towards the default concurrency
-_REPORT = 3.0  # the longest time between two reports of a monitored group
+_REPORT = 3.0  # the longest time between two reports of a group, and between two reads of its definition
+_MAX_LAG = 300.0  # the default, unless a takeover may take longer
 
 
 def _score(worker: str, name: str) -> bytes:
@@ -5046,8 +5479,6 @@ class _WorkerClient(_TurnClient, Protocol):
 
     def watch(self, prefix: Data, *, initial: bool) -> Watch: ...
 
-    def _group_target(self, positions: str) -> str: ...
-
 
 class _Worker:
     """One call of Client.consume. Its correctness rests on counters and positions alone.
@@ -5058,8 +5489,8 @@ class _Worker:
 
     def __init__(
         self, client: _WorkerClient, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
-        on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, concurrency: Optional[int], takeover: Seconds,
-        timeout: Optional[Seconds], max_lag: Optional[Seconds],
+        on_problem: Optional[Callable[[JournalProblem], object]], effects: Union[Data, Iterable[Data], None], from_first_left: bool,
+        from_now: bool, concurrency: Optional[int], takeover: Seconds, timeout: Optional[Seconds], max_lag: Optional[Seconds],
     ) -> None:
         self.journals, self.positions = _folder("journals", journals), _folder("positions", positions)
         self.op = _quoted("consume", journals)
@@ -5076,16 +5507,17 @@ class _Worker:
             raise InvalidRequestError(f"{self.op}: max_lag must be from takeover, which is {_seconds(takeover):g} s, to ten years")
         self.due = _DueJournals(8, _SPARE) if concurrency is None else _DueJournals(concurrency, 0)
         self._ttl = _seconds(takeover) * 2 / 3  # a third is left for the expiry and the scans
-        self.client, self.handle, self.from_first_left = client, handle, from_first_left
+        self.client, self.handle = client, handle
         self.timeout = None if timeout is None else _seconds(timeout)
         self.group = _Group(client, self.journals, self.positions)
+        self.start = _GroupStart(self.group, effects, from_first_left, from_now)
         self.ended = threading.Event()
         self._id = uuid.uuid4().hex
-        self._max_lag = _seconds(max_lag or 0)
+        self._max_lag = max(_MAX_LAG, _seconds(takeover)) if max_lag is None else _seconds(max_lag)
         self._interruption: Optional[_Interruption] = None  # All its threads obey that of the thread which calls run.
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
-        self._folder_gone = threading.Event()
+        self._version = 0  # of the definition, as it was last read
         self._scan_advanced = 0.0  # when the scan that runs has begun, has found a name, or was reported as failing
         self._watches: Dict[str, Watch] = {}  # by prefix, those that run
         self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
@@ -5098,13 +5530,13 @@ class _Worker:
         self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
         self._view = ""  # names the members; workers agree on it if they divide the journals alike
         self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
-        self._without_folder = math.inf  # since when a journal waits for _FOLDER
+        self._inactive = math.inf  # since when the group is not active. That counts as lag, so health warns
 
     def run(self, stop: threading.Event) -> None:
         """Joins the group, starts the threads, and stays a member until it must stop."""
         self._interruption = _interruption.get()
         ttl = self._ttl
-        interval = min(ttl / 3, _REPORT) if self._max_lag else ttl / 3
+        interval = min(ttl / 3, _REPORT)
         key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
 
         def announce(timeout: Optional[float] = None) -> None:
@@ -5116,7 +5548,8 @@ class _Worker:
         self.client._workers.add(self)
         joined = False
         try:
-            joined = self._check_folder(stop)
+            if self._reach_cluster(stop):
+                joined = self._outlast(lambda: self._settle(stop), stop, scans=True) and not stop.is_set() and not self.ended.is_set()
             if joined and self._outlast(announce, stop):
                 self._start_threads(interval)
                 self._stay_member(lambda: announce(max(ttl, _SILENCE)), _Pacer(interval), stop)
@@ -5129,11 +5562,12 @@ class _Worker:
         if self._errors:
             raise self._errors[0]
 
-    def _check_folder(self, stop: threading.Event) -> bool:
-        """Raises if the group consumes another folder. Its first request is retried only after a 429, so a wrong address fails."""
+    def _reach_cluster(self, stop: threading.Event) -> bool:
+        """Sends a first request. That is retried only after a 429, so a wrong address fails."""
         while True:
             try:
-                return self.group.check_folder() or self._outlast(self.group.claim_folder, stop, scans=True)
+                self.group.definition()
+                return True
             except UnavailableError as e:
                 if e.code != "too_many_requests":
                     raise
@@ -5160,12 +5594,11 @@ class _Worker:
         return False
 
     def _start_threads(self, interval: float) -> None:
-        if self._max_lag:
-            self._send_report(self._figures())  # the first entry may kill the program. This report lowers no figure
-            self._repeat(functools.partial(self._report_for_group, _Pacer(interval)))
+        self._send_report(self._figures())  # the first entry may kill the program. This report lowers no figure
+        self._repeat(functools.partial(self._report_for_group, _Pacer(interval)))
         for loop in (self._watch_group, self._watch_journals, self._scan_when_due, self._recheck_stopped, self._time_calls):
             self._repeat(loop)
-        self._repeat(self._scan_when_folder_returns)
+        self._repeat(self._follow_definition)
         self.add_turn_threads()
 
     def add_turn_threads(self) -> None:
@@ -5204,7 +5637,6 @@ class _Worker:
         self.client._workers.discard(self)
         self.due.close()
         self._scan_due.set()
-        self._folder_gone.set()
         for watch in list(self._watches.values()):
             watch.close()
         with self._state:
@@ -5212,6 +5644,26 @@ class _Worker:
         for thread in threads:
             while thread.is_alive() and not ((turn := self._turns[thread]) and turn.give_up(max(_STALL, self.timeout or 0.0))):
                 thread.join(_GLANCE)
+
+    # The definition
+
+    def _settle(self, stop: threading.Event) -> None:
+        """Reads the definition, and completes it. A new active one may follow a rollback, which no watch shows, so it requests a scan."""
+        definition = self.start.settle(lambda: self._rows(stop), lambda: stop.is_set() or self.ended.is_set())
+        if not definition:
+            return
+        with self._state:
+            if definition.active and self._version not in (0, definition.version):
+                self.request_scan(True)
+            self._version = definition.version
+            self._inactive = math.inf if definition.active else min(self._inactive, time.monotonic())
+        if time.monotonic() >= self._inactive + _STALL:
+            reason = f"the group is {definition.members['state']}, so its workers wait. If that command was interrupted, repeat it"
+            self.report(JournalProblem("", "failing", reason), once=True)
+
+    def _follow_definition(self) -> None:
+        if not self.ended.wait(_REPORT if self._inactive == math.inf else 1.0):
+            self._settle(self.ended)
 
     # Members
 
@@ -5305,7 +5757,7 @@ class _Worker:
         with self._state:
             view, phase = self._phase()
             oldest, failing, stopped = self.due.figures()
-            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._without_folder), 0.0)
+            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._inactive), 0.0)
         counts = {"lag_ms": int(1000 * lag), "max_lag_ms": int(1000 * self._max_lag), "workers": 1, "failing": failing, "stopped": stopped}
         return {**counts, "view": view, "phase": phase}
 
@@ -5315,7 +5767,7 @@ class _Worker:
         return max([phase, *others], key=_PHASES.index)
 
     def _report_for_group(self, pacer: _Pacer) -> None:
-        """Reports if that is due, and if this worker has the lowest id among those with a max_lag."""
+        """Reports if that is due, and if this worker has the lowest id among those that report."""
         self.ended.wait(_GLANCE)
         view, phase = self._phase()
         reports = not any(other.get("max_lag_ms") and name < self._id for name, other in (self._others or {}).items())
@@ -5334,8 +5786,9 @@ class _Worker:
     def _send_report(self, figures: Dict[str, Any]) -> None:
         """A failure ends no worker: health notices that the reports are missing."""
         body = json.dumps({name: value for name, value in figures.items() if name != "view" and value != _CURRENT}).encode()
+        query = urllib.parse.urlencode({"positions": _full(self.client._prefix, self.positions)})
         try:
-            self.client._send(_Request(self.op, "PUT", self.client._group_target(self.positions), body, write=True), _REPORT)
+            self.client._send(_Request(self.op, "PUT", f"{_GROUPS}?{query}", body, write=True), _REPORT)
         except Error as e:
             if not isinstance(e, _PASSING) and not self._refused:
                 self._refused = True
@@ -5360,8 +5813,7 @@ class _Worker:
         journal = _bytes(self.journals + name, "key")
         if not below:
             is_number = event.value and re.fullmatch(rb"[0-9]{1,19}", event.value)
-            if not is_number or not self.due.add_counter(name, Position(int(event.value or 0), event.version)):
-                self.wake(name, 0)  # the turn reports a counter that is gone or no number
+            self.wake(name, int(event.value or 0) if is_number else 0)  # the turn reports a counter that is gone or no number
         elif event.kind != "put":  # a trim matters only to a journal that is due anyway
             return
         elif name and (number := _entry_number(journal, _bytes(event.key, "key"))) and _has_tag(self.client._prefix + journal):
@@ -5376,7 +5828,7 @@ class _Worker:
             self.request_scan(False)
 
     def _recheck_stopped(self) -> None:
-        """Notices repairs that no watch shows, such as the delete of a position."""
+        """Notices repairs that no watch shows, such as that of a damaged position."""
         self.ended.wait(_POLL)
         stopped = list(self.due.stopped)
         for name in random.sample(stopped, min(len(stopped), _MOST_SHARING)):
@@ -5408,74 +5860,27 @@ class _Worker:
         """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
         with self._reporting:
             self._reported.clear()
-        self.group.check_folder()
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        for name, counter, position, problem in self._listings():
+        for name, counter, position, problem in self._rows(self.ended):
             if self.ended.is_set():
                 return
             journals = [earlier for earlier in journals if name.startswith(earlier)]
             if name.endswith("/"):
                 due = counter is not None and name[:-1] not in journals
-            elif counter or _has_tag(_full(self.client._prefix, self.journals + name)):
+            elif counter or self.group.may_be_journal(name):
                 journals.append(name)
-                # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
-                ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
-                # The key of a problem may hold a mark without a kind, which 0.8.0 has stored.
-                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)
+                end = counter and counter.value + b"@" + (_journal_id(counter) or "0").encode()
+                due = problem is not None or not position or position.value != end
             else:  # another key of the group
                 continue
             if due and self.owns(name):
                 self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
 
-    def note_folder_gone(self) -> None:
-        """Says that a journal without a position waits for _FOLDER. That counts as lag, so health warns."""
-        with self._state:
-            self._without_folder = min(self._without_folder, time.monotonic())
-            self._folder_gone.set()
+    def _rows(self, stop: threading.Event) -> Iterator[_Row]:
+        def advanced() -> None:
+            self._scan_advanced = time.monotonic()
 
-    def _scan_when_folder_returns(self) -> None:
-        """Requests the scan that finds the journals that have waited for _FOLDER."""
-        self._folder_gone.wait()
-        self._await_folder()
-        with self._state:
-            self._folder_gone.clear()
-            self._without_folder = math.inf
-            self.request_scan(False)
-
-    def _await_folder(self) -> None:
-        """Waits while _FOLDER is gone, and reports that."""
-        reported = -math.inf
-        while not self.ended.is_set() and not self.group.check_folder():
-            if time.monotonic() >= reported + _STALL:
-                reported = time.monotonic()
-                reason = (
-                    f"the key {self.positions + _FOLDER!r} is gone, and positions may have been deleted with it, so journals without a "
-                    'position wait. If that was a mistake, stop the workers, and follow docs/roll-back-a-group.md. The '
-                    "group repeats effects if a worker starts before then, or if you restore the positions without rolling the effects back"
-                )
-                self.report(JournalProblem("", "failing", reason))
-            self.ended.wait(1.0)
-
-    def _listings(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item], Optional[Item]]]:
-        """Yields the names directly below the journals, the positions and the problems in their order, each with its item in all three."""
-
-        def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
-            last = ""
-            while True:
-                try:
-                    for item in self.client.list(folder, start=last or folder + "\0", delimiter="/"):
-                        if item.key != last:
-                            yield _bytes(item.key[len(folder) :], "key"), folder, item
-                            last, self._scan_advanced = item.key, time.monotonic()
-                    return
-                except _PASSING as e:  # under a token's limit, a scan that began anew might never reach the last journals
-                    if self._pause_scan(e, self.ended):
-                        raise
-
-        folders = self.group.keys("")
-        for name, found in itertools.groupby(heapq.merge(*map(names, folders)), lambda row: row[0]):
-            items = {folder: item for _, folder, item in found}
-            yield _text(name), items.get(folders[0]), items.get(folders[1]), items.get(folders[2])
+        return self.group.rows(lambda error: self._pause_scan(error, stop), advanced)
 
     def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
         """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
@@ -5514,7 +5919,7 @@ class _Worker:
     def _log(self, problem: JournalProblem) -> None:
         logging.getLogger("ringkv").warning(
             "group %r does not advance in %r (%s): %s%s", self.positions, self.journals + problem.name, problem.kind, problem.reason,
-            '. To continue, run "ringkv journal resume"' if problem.stopped else "",
+            '. To continue, run "ringkv group skip"' if problem.stopped else "",
             exc_info=problem.error if problem.kind == "failing" else None,
         )
 
@@ -5695,7 +6100,7 @@ def _page_items(prefix: bytes, found: List[Dict[str, Any]]) -> Iterator[Item]:
         key, ttl = _short(prefix, fields), fields.get("ttl_ms")
         if key:
             value, version = _from_json(fields, "value") or b"", fields["version"]
-            yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
+            yield Item(key, value, version, None if ttl is None else ttl / 1000, fields.get("content_type"), folded=not version)
 
 
 class _Listing:
@@ -5903,6 +6308,8 @@ class _Query:
 
 
 _TRIM_STEP = 256  # entries that one transaction of trim deletes
+_RELIST = 16  # steps after which the groups are listed again, because no condition shows that one was created
+_PLANS = 10  # how often trim begins again after a change of the journal or its groups
 
 
 class _Retention(_Journal):
@@ -5914,45 +6321,47 @@ class _Retention(_Journal):
     ) -> None:
         super().__init__(client, op, key, timeout)
         folder, slash, self._name = _text(self.key).rpartition("/")
-        named = [positions] if isinstance(positions, (str, bytes)) else positions
-        self._groups = [_Group(client, folder + slash, _folder("positions", group), timeout) for group in named]
+        self._group_client, self._folder, self._no_consumers = client, folder + slash, no_consumers
+        self._named = [_folder("positions", group) for group in ([positions] if isinstance(positions, (str, bytes)) else positions)]
         if (older_than is None) == bool(stamp):
             raise InvalidRequestError(f"{self.op}: older_than and stamp need each other: stamp names the member with an entry's time")
-        if bool(no_consumers) == bool(self._groups):
-            raise InvalidRequestError(f"{self.op}: pass either the positions of all groups that consume it, or no_consumers=True")
+        if no_consumers and self._named:
+            raise InvalidRequestError(f"{self.op}: positions and no_consumers exclude each other")
         self._since, self._member, self._dry_run = None if older_than is None else _point_in_time(older_than), stamp, dry_run
-        self._unchanged = Txn(client)  # has the conditions of each step: the journal is still the one that was seen
-        self._deleted = 0  # entries
+        self._groups: Dict[str, ConsumerGroup] = {}  # that consume the journal, by the client's name of their positions
+        self._unchanged = Txn(client)  # has the conditions of each step: the journal and its groups are still those that were seen
+        self._deleted = self._steps = 0  # entries, and transactions
         self._unreadable: Optional[Error] = None  # about the stamp of the first entry that is not old
         self._future: Optional[datetime] = None  # that stamp, if it lies in the future
 
     def trim(self, before: Optional[int], keep: Optional[int]) -> TrimResult:
-        """Positions need no condition, because workers only advance them."""
-        for group in self._groups:
-            group.check_folder()
+        """Positions need no condition, because only a rollback moves them back, and that changes the definition first."""
+        plans = itertools.count(1)
         while True:
-            counter = self._client.get(self.key, timeout=self._timeout)
+            counter = self._read_counter_and_groups()
             last = self.count(counter)
-            if counter is None or counter.text != str(last):  # nodes take "007" for no number, so no step could commit
+            if counter is None:
                 raise InvalidRequestError(f"{self.op}: the journal does not exist: pass the key of its counter, such as ledger/{{7}}")
-            self._unchanged = Txn(self._client).if_number(self.key, min=last)
+            _if_same_journal(self._unchanged, counter)
             needed, held_by = max(last, 1), None  # the first entry that a group needs
-            for group in self._groups:
-                if (first := max(self._status(group).handled, 1)) < needed:
-                    needed, held_by = first, group.positions
+            for positions in self._groups:
+                if (first := max(self._status(positions, True).handled, 1)) < needed:
+                    needed, held_by = first, positions
             wanted = last - keep + 1 if keep else min(before or self._first_recent(needed) or last, last)
             first = max(min(wanted, needed), 1)
-            with contextlib.suppress(ConditionFailedError):  # another trim may have deleted the entry at an earlier position
+            try:
                 self._delete_below(first)
-                if self._unreadable:
-                    raise self._unreadable
-                return TrimResult(self._deleted, first, held_by if needed < wanted else None, self._future)
+            except ConditionFailedError:
+                if next(plans) < _PLANS:
+                    continue
+                raise
+            if self._unreadable:
+                raise self._unreadable
+            return TrimResult(self._deleted, first, held_by if needed < wanted else None, self._future)
 
     def delete(self) -> DeleteJournalResult:
-        """Its steps require the versions of the counter and of the positions, so it never plans again."""
-        for group in self._groups:
-            group.check_folder()
-        counter = self._client.get(self.key, timeout=self._timeout)
+        """Its steps require the version of the counter, so it never plans again."""
+        counter = self._read_counter_and_groups()
         self._unchanged.if_version(self.key, _version(counter))
         try:
             return self._delete_if_ended(counter, self.count(counter))
@@ -5963,58 +6372,90 @@ class _Retention(_Journal):
             return DeleteJournalResult(False, self._deleted, active=now is not None)
 
     def _delete_if_ended(self, counter: Optional[Item], last: int) -> DeleteJournalResult:
-        others: List[Data] = [self.key] if counter else []
-        had_entry = False  # from_first_left and "journal resume" give a balance a position too, but none with a version
-        for group in self._groups:
-            status = self._status(group) if counter else self._valid_status(group)
-            if counter and (not status.position or status.handled < last):
-                return DeleteJournalResult(False, 0, held_by=group.positions)
-            if status.position and (counter or not self._since):  # retention must not take positions that wait for a restore
-                self._unchanged.if_version(group.positions + self._name, _version(status.stored_position))
-                others += group.keys(self._name)[1:]
-                had_entry = had_entry or bool(status.handled and status.position.version)
         keys = self._client.list(self.key + b"/", end=self.key + b"/:", keys_only=True, reverse=True, timeout=self._timeout)
         highest = next(filter(None, (_entry_number(self.key, _bytes(item.key, "key")) for item in keys)), 0)
         if highest > last:
-            raise InvalidRequestError(f"{self.op}: the counter is absent or behind entry {highest}: set it to that number first")
-        if counter and not highest and not had_entry:
-            raise InvalidRequestError(f"{self.op}: the key has no entries, so it may be a balance: if it is a counter, delete it as an ordinary key")
-        if counter and self._since and not 0 < highest == last:
+            raise InvalidRequestError(f"{self.op}: the counter is absent or behind entry {highest}: restore the journal, or delete that entry")
+        if counter and not highest and _journal_id(counter) is None:
+            raise InvalidRequestError(f'{self.op}: the key is no journal: if it should be, run "ringkv journal adopt"')
+        if not counter and self._since:  # retention must not take positions that wait for a restore
+            return DeleteJournalResult(False, 0)
+        ending = self._step()
+        ending._managed = True
+        if counter:
+            ending.delete(self.key)
+        for positions, group in self._groups.items():
+            status = self._status(positions, counter is not None)
+            if counter and (not status.stored_position or status.handled < last):
+                return DeleteJournalResult(False, 0, held_by=positions)
+            if position := status.stored_position:
+                ending.if_version(position.key, position.version).delete(position.key).delete(positions + _PROBLEMS + self._name)
+                if group.id:  # the tally tells a rollback how many entries cannot be handled again
+                    ending.add(positions + _ENDED, status.handled)
+        if self._since and not 0 < highest == last:
             raise InvalidRequestError(f"{self.op}: the last entry is gone, so the age of the journal is unknown: delete it without older_than")
-        if counter and (recent := self._first_recent(last)):
+        if recent := self._first_recent(last):
             if self._unreadable:
                 raise self._unreadable
             return DeleteJournalResult(False, 0, active=True, future_entry=recent if self._future else 0, future_stamp=self._future)
-        if others:
-            self._delete_below(last)
-            self._delete_step([_entry_key(self.key, last)] if 0 < highest == last else [], others)
-        return DeleteJournalResult(bool(others), self._deleted)
+        if not ending._then:
+            return DeleteJournalResult(False, 0)
+        self._delete_below(last)
+        self._commit(ending, [_entry_key(self.key, last)] if 0 < highest == last else [])
+        return DeleteJournalResult(True, self._deleted)
 
-    def _valid_status(self, group: _Group) -> _Status:
-        status = group.status(self._name)
-        if status.problem and status.problem.kind == "invalid" and status.problem.error:
-            raise status.problem.error
+    # Groups
+
+    def _read_counter_and_groups(self) -> Optional[Item]:
+        """Returns the counter. The groups come second, so that the list has each one that was created before the last entry."""
+        counter = self._client.get(self.key, timeout=self._timeout)
+        self._groups, self._unchanged = self._consumers(), Txn(self._client)
+        for positions, group in self._groups.items():
+            self._unchanged.if_version(positions + _DEFINITION, group.version)
+        return counter
+
+    def _consumers(self) -> Dict[str, ConsumerGroup]:
+        own = _text(self._client._prefix)
+        known = {group.positions: group for group in _list_groups(self._client, self.op, self._timeout)}
+        for positions in self._named:
+            if own + positions not in known:
+                raise InvalidRequestError(f'{self.op}: the group {positions!r} does not exist: check its name, or run "ringkv group create"')
+            if (journals := known[own + positions].journals) != own + self._folder:
+                raise self._group(positions).other_folder(_bytes(journals, "folder"))
+        consumers = {}
+        for group in (group for group in known.values() if group.journals == own + self._folder):
+            positions = group.positions.removeprefix(own)
+            about = f"{self.op}: the group {positions!r}"
+            if not group.positions.startswith(own) or not positions:
+                raise InvalidRequestError(f"{about} consumes the journal, but lies beyond the client's prefix: use a client without it")
+            if self._no_consumers:
+                raise InvalidRequestError(f'{about} consumes the journal: leave out no_consumers, or run "ringkv group delete"')
+            if group.state != "active":
+                raise ConditionFailedError(f"{about} is {group.state}: wait until it is active, or repeat the command that was interrupted")
+            consumers[positions] = group
+        return consumers
+
+    def _group(self, positions: str) -> _Group:
+        return _Group(self._group_client, self._folder, positions, self._timeout)
+
+    def _status(self, positions: str, exists: bool) -> _Status:
+        """Returns the journal's status in a group. It raises if the journal exists, and is not the one that the position belongs to."""
+        group = self._group(positions)
+        try:
+            status = group.status(self._name)
+        except AccessDeniedError as e:
+            if e.code == "forbidden":
+                e.args = (f"{self.op}: the token may not read the positions of the group {positions!r}",)
+            raise
+        problem = status.problem
+        if problem and problem.kind == "invalid" and problem.error and not status.unmarked:
+            raise problem.error
+        if exists and (problem and problem.kind == "changed" or status.old and group.converted([status])[0].endswith("@changed")):
+            how = problem.reason if problem and problem.kind == "changed" else f"entry {status.handled} was replaced"
+            raise status.changed(f'{self.op}: the journal has changed for the group {positions!r}: {how}. First run "ringkv group skip"')
         return status
 
-    def _status(self, group: _Group) -> _Status:
-        """Returns the journal's status in a group. It checks the entry at the position, and requires its version from now on."""
-        status = self._valid_status(group)
-        position, how = status.position or Position.START, ""
-        if status.problem and status.problem.kind == "changed":
-            how = status.problem.reason
-        elif position.number:
-            key = _entry_key(self.key, position.number)
-            entry = self._client.get(key, timeout=self._timeout)
-            how = f"the entry has the version {entry.version}" if entry and position.version not in (0, entry.version) else ""
-            self._unchanged.if_version(key, _version(entry))
-        if how:
-            error = JournalChangedError(
-                f"{self.op}: the journal no longer has the position {position} of group {group.positions!r}: {how}. "
-                'First run "ringkv journal resume"'
-            )
-            error.position = position
-            raise error
-        return status
+    # Entries
 
     def _first_recent(self, end: int) -> int:
         """The number of the first entry up to end that is not known to be old; 0 if there is none, or without older_than.
@@ -6028,7 +6469,6 @@ class _Retention(_Journal):
             number = _entry_number(self.key, _bytes(item.key, "key"))
             old = not number or self._is_old(Entry(Position(number, item.version), item.value), self._since)
             if not old or number == end:
-                self._unchanged.if_version(item.key, item.version)
                 return 0 if old else number
         return 0
 
@@ -6049,15 +6489,21 @@ class _Retention(_Journal):
         old = self._client.list(self.key + b"/", end=_entry_key(self.key, before), keys_only=True, timeout=self._timeout)
         keys = (item.key for item in old if _entry_number(self.key, _bytes(item.key, "key")))
         while step := list(itertools.islice(keys, _TRIM_STEP)):
-            self._delete_step(step, [])
+            self._commit(self._step(), step)
 
-    def _delete_step(self, entries: Sequence[Data], others: Sequence[Data]) -> None:
+    def _step(self) -> Txn:
         txn = Txn(self._client)
-        txn._if = self._unchanged._if
-        for key in (*entries, *others):
-            txn.delete(key)
+        txn._if += self._unchanged._if
+        return txn
+
+    def _commit(self, step: Txn, entries: Sequence[Data]) -> None:
+        for key in entries:
+            step.delete(key)
         if not self._dry_run:
-            txn._run(self.op, None, self._timeout)
+            self._steps += 1
+            if self._steps % _RELIST == 0 and self._consumers() != self._groups:
+                raise ConditionFailedError(f"{self.op}: the groups of the journal keep changing: try again")
+            step._run(self.op, None, self._timeout)
         self._deleted += len(entries)
 
 
@@ -6390,27 +6836,10 @@ class Client:
 
         It is not atomic: after an error, some keys are deleted and others not. A key that somebody writes meanwhile may stay. The
         prefix must not be empty, so that a variable without a value does not delete everything.
+
+        If the prefix has a journal's counter or a key of a consumer group, it raises a ProtectedError before it deletes anything.
         """
-        if not _bytes(prefix, "prefix"):
-            raise InvalidRequestError("delete_prefix: the prefix is empty")
-        listing, gone = self.list(prefix, keys_only=True, timeout=timeout), 0
-        items: Sequence[Item]
-
-        def delete(kv: Client, i: int, left: float) -> bool:
-            try:
-                kv.delete(items[i].key, if_version=items[i].version, timeout=left)
-                return True
-            except ConditionFailedError as e:
-                return e.version == 0
-
-        while items := list(itertools.islice(listing, 1000)):
-            for item in items:
-                if f"/{item.key}".endswith("/" + _FOLDER):  # it goes first, so that workers take no deleted position for a new journal
-                    with contextlib.suppress(ConditionFailedError):
-                        self.delete(item.key, if_version=item.version, timeout=timeout)
-            ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
-            gone += sum(_all(_many(self, _quoted("delete_prefix", prefix), ops, lambda _, result: True, delete, timeout)))
-        return gone
+        return _delete_prefix(self, prefix, timeout)
 
     @_hooked("touch", "key")
     def touch(
@@ -6680,9 +7109,12 @@ class Client:
         before the first entry whose member stamp is at or after that time. An entry without a readable stamp is never old: trim deletes
         the old ones before it, and then raises an InvalidRequestError.
 
-        positions names the groups that consume the journal, as in consume. Without any, pass no_consumers. It keeps the last entry,
-        and every entry from a group's position on; all entries if a group has no position. It raises a JournalChangedError if the
-        journal no longer has such a position.
+        It finds the consumer groups of the journal. It keeps the last entry, and every entry from a group's position on; all entries if
+        a group has no position. The token needs read for their positions. It raises a JournalChangedError if a position belongs to
+        another history of the journal, and a ConditionFailedError while a group is being created, rolled back or deleted.
+
+        positions and no_consumers are optional checks. It deletes nothing if a group in positions does not exist, or if one exists
+        despite no_consumers.
 
         It deletes in steps, the oldest first; timeout is for each request. After an error, call it again. dry_run only counts.
         """
@@ -6705,15 +7137,16 @@ class Client:
         condition that nothing was appended. After an error, call it again. The token needs read and write for the positions too.
 
         If the journal was deleted in another way, and there is no older_than, it deletes the positions that are left. It refuses a
-        number without entries, because that may be a balance, unless a named group has handled an entry of that journal.
+        number without entries that no append has made a counter, because that may be a balance.
         """
         age = _given(older_than=older_than).get("older_than")
         return _Retention(self, "delete journal", key, age, stamp, positions, no_consumers, dry_run, timeout).delete()
 
     def consume(
         self, *, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object], stop: Optional[threading.Event] = None,
-        on_problem: Optional[Callable[[JournalProblem], object]] = None, from_first_left: bool = False, concurrency: Optional[int] = None,
-        takeover: Seconds = 15.0, timeout: Optional[Seconds] = None, max_lag: Optional[Seconds] = None,
+        on_problem: Optional[Callable[[JournalProblem], object]] = None, effects: Union[Data, Iterable[Data], None] = None,
+        from_first_left: bool = False, from_now: bool = False, concurrency: Optional[int] = None, takeover: Seconds = 15.0,
+        timeout: Optional[Seconds] = None, max_lag: Optional[Seconds] = None,
     ) -> None:
         """Works in a consumer group: it calls handle(tx, entry) for each entry of its share of the journals, old and new ones.
 
@@ -6726,28 +7159,37 @@ class Client:
         exactly once, in the order of its journal. handle may run more than once for an entry, as in run_transaction: give outside
         receivers a business id. Consecutive entries may share one tx, and the hook gets a call for each transaction.
 
-        If handle raises an Exception, its journal waits, and retries with pauses that grow to a minute. If entries were trimmed or
-        replaced, the journal stops until "ringkv journal resume". All other journals go on. on_problem gets the reason, one call at a
-        time; the default is a warning to the logger "ringkv". A journal without a position requires entry 1, unless from_first_left.
+        effects has the prefixes below which handle writes, such as ["points/sum/"]; a str is one prefix, and [] declares that it writes
+        nothing. Any other write fails its entry. Without effects, restores and "ringkv group rollback" must be told them.
+
+        The first worker creates the group. It begins at entry 1, with from_first_left at the oldest entry that is left, and with
+        from_now after the last one. Later journals begin at entry 1. If there are journals, and positions or effects exist already, it
+        raises instead, and only "ringkv group create" creates the group. Workers wait during a rollback, and raise after a delete.
+
+        If handle raises an Exception, its journal waits, and retries with pauses that grow to a minute. If its next entry is missing, it
+        stops until that is restored, or until "ringkv group skip". All other journals go on. on_problem gets the reason, one call at a
+        time; the default is a warning to the logger "ringkv".
 
         A call of handle that has run for 30 s is reported as failing too. It goes on, and may still commit, unless it has exceeded a
         timeout that is given here. That also limits each request of a transaction. Threads handle concurrency journals at a time. The
         default is 8, and up to 64 further ones with such a call.
 
-        If the folder positions is deleted while it runs, journals without a position wait until it is restored, or a worker starts.
-
-        With max_lag, which is at least takeover, the group reports to the cluster. Health then warns if an entry has waited longer, if
-        no worker has reported for that long, or if a journal needs an operator.
+        The group reports to the cluster. Health warns if an entry has waited longer than max_lag, if no worker has reported for that
+        long, or if a journal needs an operator. max_lag is at least takeover, and by default five minutes.
 
         Once it has reached the cluster, it outlasts outages. It returns when stop is set or the client is closed. It raises on
         KeyboardInterrupt, on an exception of on_problem, and on an Error that no retry can fix. In all cases it first waits for its
         running transactions, and leaves the group. It gives up a call of handle that has run for 30 s, or for a longer timeout.
         """
-        worker = _Worker(self, journals, positions, handle, on_problem, from_first_left, concurrency, takeover, timeout, max_lag)
+        worker = _Worker(
+            self, journals, positions, handle, on_problem, effects, from_first_left, from_now, concurrency, takeover, timeout, max_lag,
+        )
         _background(worker.run)(stop or worker.ended)
 
-    def _group_target(self, positions: str) -> str:
-        return "/v1/consumer-groups?" + urllib.parse.urlencode({"positions": _full(self._prefix, positions)})
+    @_hooked("groups")
+    def groups(self, *, timeout: Optional[Seconds] = None) -> List[ConsumerGroup]:
+        """Returns all consumer groups whose folders overlap the token's prefixes, even those without workers, ordered by positions."""
+        return _list_groups(self, "groups", timeout)
 
     # Requests
 
@@ -8178,8 +8620,8 @@ class AsyncClient:
     async def consume(
         self, *, journals: str, positions: str, handle: Callable[[AsyncTx, GroupEntry], object],
         stop: Union[asyncio.Event, threading.Event, None] = None, on_problem: Optional[Callable[[JournalProblem], object]] = None,
-        from_first_left: bool = False, concurrency: Optional[int] = None, takeover: Seconds = 15.0, timeout: Optional[Seconds] = None,
-        max_lag: Optional[Seconds] = None,
+        effects: Union[Data, Iterable[Data], None] = None, from_first_left: bool = False, from_now: bool = False,
+        concurrency: Optional[int] = None, takeover: Seconds = 15.0, timeout: Optional[Seconds] = None, max_lag: Optional[Seconds] = None,
     ) -> None:
         """See Client.consume. handle and on_problem are async def functions or plain ones. Each call of them is a task on the event loop.
 
@@ -8193,6 +8635,11 @@ class AsyncClient:
         handle_on_loop = functools.partial(calls.handle, handle, self._threads, timeout)
         report = functools.partial(calls.report, on_problem) if on_problem else None
         worker = _Worker(
-            self._blocking, journals, positions, handle_on_loop, report, from_first_left, concurrency, takeover, timeout, max_lag,
+            self._blocking, journals, positions, handle_on_loop, report, effects, from_first_left, from_now, concurrency, takeover, timeout,
+            max_lag,
         )
         await _work(worker, self._threads, calls, stop)
+
+    async def groups(self, *, timeout: Optional[Seconds] = None) -> List[ConsumerGroup]:
+        """See Client.groups."""
+        return await self._threads.request(lambda left: self._blocking.groups(timeout=left), timeout)

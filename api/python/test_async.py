@@ -394,7 +394,7 @@ class TestConsume(AsyncTest):
             journals="j/", positions="at/", handle=handle, stop=stop, on_problem=lambda p: (problems.append(p), stop.set()), **options,
         )
         await asyncio.wait_for(worker, PATIENCE)
-        self.assertEqual(self.other.get("at/{1}").text, "start")
+        self.assertRegex(self.other.get("at/{1}").text, "^0@")
         return problems[0].reason
 
     async def test_forgotten_await_skips_no_entry(self):
@@ -405,6 +405,10 @@ class TestConsume(AsyncTest):
             yield tx.add("n")
 
         self.assertIn("generator", await self.first_problem(lambda tx, entry: handle(tx, entry)))
+
+    async def test_undeclared_effect_fails_its_entry(self):
+        self.assertIn("'n', which is outside effects", await self.first_problem(lambda tx, entry: tx.add("n"), effects="seen/"))
+        self.assertIn([self.at + "seen/"], [group.effects for group in await self.kv.groups()])
 
     async def test_timeout_cancels_handle(self):
         self.assertIn("timeout=0.05", await self.first_problem(lambda tx, entry: asyncio.sleep(3600), timeout=0.05))

@@ -51,16 +51,33 @@ class GroupTest(ConfinedTest):
     def values(self, folder):
         return {item.key[len(folder) :]: item.text for item in self.kv.list(folder, delimiter="/") if not item.folded}
 
+    def numbers(self, folder="at/"):
+        """The number of each position."""
+        return {name: int(text.partition("@")[0]) for name, text in self.values(folder).items()}
+
+    def place(self, name, number, positions="at/"):
+        """Moves a position, as another worker or a command does. Returns the transaction, which is not committed yet."""
+        journal = ringkv._journal_id(self.kv.get("j/" + name)) or "0"
+        return self.managed().put(positions + name, f"{number}@{journal}", content_type=ringkv._POSITION_TYPE)
+
+    def define(self, positions="at/", **members):
+        """Creates a group without positions, or changes its definition."""
+        stored = self.kv.get(positions + "group/journals")
+        members = {**(stored.json() if stored else {"id": "g", "journals": "../j/", "state": "active"}), **members}
+        txn = self.managed().put(positions + "group/journals", json.dumps(members), content_type=ringkv._GROUP_TYPE)
+        if not stored:
+            txn.put(positions + "group/ended", "0", content_type=ringkv._GROUP_TYPE)
+        txn.commit()
+
     def await_seen(self, want):
         eventually(f"the group has seen {want}", lambda: self.values("seen/") == want)
 
     def await_problems(self, want):
         eventually(f"the problems are {want}", lambda: {p.name: p.kind for p in self.problems} == want)
 
-    def resume(self, name, position):
-        """Writes what Resume of the Go SDK writes."""
-        self.kv.txn().put("at/" + name, position).delete("at/problems/" + name).put("at/live/resumed/" + name, "", ttl=60).commit()
-
+    def skip(self, name, number):
+        """Writes what "ringkv group skip" writes."""
+        self.place(name, number).delete("at/problems/" + name).put("at/live/resumed/" + name, "", ttl=60).commit()
 
 class TestConsume(GroupTest):
     def test_old_and_new_journals(self):
@@ -70,7 +87,8 @@ class TestConsume(GroupTest):
         ids = []
         worker = self.start(lambda tx, entry: (ids.append(entry.id), record(tx, entry)))
         self.await_seen({"{1}": "abc", "{1}-old": "d", "{\udcff}": "e"})
-        self.assertEqual(self.values("at/")["{1}"], str(last))
+        position, counter = self.kv.get_many(["at/{1}", "j/{1}"])
+        self.assertEqual((position.text, position.content_type), ("3@" + counter.content_type.partition(";id=")[2], ringkv._POSITION_TYPE))
         self.assertIn(f"j/{{1}}@{last}", ids)
         self.append("{2}", "fg")
         self.append("{1}", "h")
@@ -103,9 +121,9 @@ class TestConsume(GroupTest):
         self.append("{1}", ["unchecked", "unchecked", "checked"])  # after a start, the first entry has a transaction of its own
         self.start(withdraw)
         self.await_problems({"{1}": "failing"})
-        self.assertEqual((self.kv.get("money").number, self.values("at/")["{1}"][:2]), (0, "2."))
+        self.assertEqual((self.kv.get("money").number, self.numbers()["{1}"]), (0, 2))
         self.start(count, positions="at2/")
-        eventually("all entries are handled", lambda: self.values("at2/").get("{1}", "").startswith("3."))
+        eventually("all entries are handled", lambda: self.numbers("at2/") == {"{1}": 3})
         self.assertEqual(self.kv.get("count").number, 3)
 
     def test_transactions_double_after_a_start_and_after_a_failure(self):
@@ -131,39 +149,32 @@ class TestConsume(GroupTest):
                 raise KeyError("no such account")
             record(tx, entry)
 
-        before = self.append("{fails}", "a")
-        self.append("{fails}", "!b")
-        self.append("{trimmed}", "cd")
-        self.kv.delete(f"j/{{trimmed}}/{1:019}")
-        restored = self.append("{restored}", "e")
-        self.kv.put_many({"at/{restored}": str(restored), "at/{gone}": "3.0", "at/{bad}": "x", "j/{text}": "x", "j/untagged": "1"})
-        self.kv.put_many({f"j/{{restored}}/{1:019}": "e", "j/deeper/{1}": "1"})
-        self.append("{restored}", "f")
-        self.append("{good}", "g")
+        self.define()
+        self.append("{fails}", "a!b")
+        for name in ("{trimmed}", "{restored}", "{ahead}", "{other}", "{good}"):
+            self.append(name, "cd")
+        self.kv.txn().delete(f"j/{{trimmed}}/{1:019}").delete(f"j/{{restored}}/{1:019}").commit()
+        self.place("{ahead}", 3).put("at/{gone}", "3@0").put("at/{other}", "1@0").commit()
+        self.kv.put_many({"at/{bad}": "x", "j/{text}": "x", "j/untagged": "1", "j/{balance}": "150", "j/deeper/{1}": "1"})
         worker = self.start(handle)
-        want = {"{fails}": "failing", "{trimmed}": "trimmed", "{restored}": "changed", "{gone}": "changed"}
-        want.update(dict.fromkeys(["{bad}", "{text}", "untagged", "deeper/"], "invalid"))
+        stopped = {"{trimmed}": "trimmed", "{restored}": "trimmed", **dict.fromkeys(["{gone}", "{ahead}", "{other}"], "changed")}
+        want = {"{fails}": "failing", **stopped, **dict.fromkeys(["{bad}", "{text}", "untagged", "{balance}", "deeper/"], "invalid")}
         self.await_problems(want)
-        self.await_seen({"{fails}": "a", "{good}": "g"})
-        stored = {name: json.loads(text) for name, text in self.values("at/problems/").items()}
-        self.assertEqual(stored["{fails}"], {"kind": "failing", "position": str(before), "reason": "entry 2: KeyError: 'no such account'"})
-        self.assertEqual([stored[name]["position"] for name in ("{trimmed}", "{restored}")], ["start", str(restored)])
-        self.assertEqual({p.name for p in self.problems if p.stopped}, {"{trimmed}", "{restored}", "{gone}"})
+        self.await_seen({"{fails}": "a", "{good}": "cd"})
+        stored, positions = {name: json.loads(text) for name, text in self.values("at/problems/").items()}, self.values("at/")
+        self.assertEqual(stored["{fails}"], {"kind": "failing", "position": positions["{fails}"], "reason": "entry 2: KeyError: 'no such account'"})
+        self.assertEqual({name: stored[name]["position"] for name in stopped}, {name: positions[name] for name in stopped})
+        self.assertEqual({p.name for p in self.problems if p.stopped}, set(stopped))
 
-        self.append("{gone}", "wxyz")  # it has started again, and passes the old position
-        self.kv.put("j/{good}/note", "")
+        self.append("{gone}", "wxyz")  # both pass their positions
+        self.append("{ahead}", "ef")
+        self.kv.append("j/{good}/gifts", "")
         self.await_problems({**want, "{good}/": "invalid"})
         broken.clear()
-        self.resume("{trimmed}", "1.0")
-        self.resume("{restored}", "1.0")
-        self.await_seen({"{fails}": "a!b", "{good}": "g", "{trimmed}": "d", "{restored}": "f"})
-        self.assertEqual((list(self.values("at/problems/")), worker.done()), (["{gone}"], False))
-
-    def test_from_first_left(self):
-        self.append("{7}", "abc")
-        self.kv.delete(entry_key(1))
-        self.start(from_first_left=True)
-        self.await_seen({"{7}": "bc"})
+        self.skip("{trimmed}", 1)
+        self.kv.put(f"j/{{restored}}/{1:019}", "c")
+        self.await_seen({"{fails}": "a!b", "{good}": "cd", "{trimmed}": "d", "{restored}": "cd"})
+        self.assertEqual((list(self.values("at/problems/")), worker.done()), (["{ahead}", "{gone}", "{other}"], False))
 
     def test_handlers_that_would_lose_entries(self):
         async def asynchronous(tx, entry):
@@ -174,15 +185,14 @@ class TestConsume(GroupTest):
             self.start(lambda tx, entry: coroutine)
             self.start(lambda tx, entry: tx.add("at2/" + entry.name), positions="at2/")
             eventually("both fail", lambda: len({p.reason for p in self.problems}) == 2)
-        self.assertEqual((self.values("at/"), self.values("at2/")), ({"{7}": "start"}, {"{7}": "start"}))
+        self.assertEqual((self.numbers(), self.numbers("at2/")), ({"{7}": 0}, {"{7}": 0}))
 
     def test_position_that_another_worker_has_moved(self):
-        first = self.append("{7}", "a")
-        self.append("{7}", "b")
+        self.append("{7}", "ab")
 
         def overtaken(tx, entry):
             if entry.number == 1:
-                self.kv.put("at/{7}", str(first))
+                self.place("{7}", 1).commit()
             record(tx, entry)
 
         self.start(overtaken)
@@ -328,10 +338,14 @@ class TestConsume(GroupTest):
             ("overlaps", {"positions": "j/at/"}), ("overlaps", {"journals": "at/j/"}), ("must name a folder", {"journals": "j"}),
             ("must name a folder", {"positions": ""}), ("concurrency", {"concurrency": 0}), ("takeover", {"takeover": 0.5}),
             ("max_lag must be from takeover", {"max_lag": 14}), ("one folder deeper", {}),
+            ("exclude each other", {"from_now": True, "from_first_left": True}), ("effects is empty", {"effects": ""}),
+            ("below the positions", {"effects": ["at/sum/"]}), ("UTF-8", {"effects": [b"\xff/"]}), ("UTF-8", {"journals": "\udcff/"}),
         ):
             with self.subTest(options), self.assertRaisesRegex(ringkv.InvalidRequestError, text):
                 self.start(**options).result(PATIENCE)
         self.assertRaises(TypeError, self.start(None).result, PATIENCE)
+        self.assertRaises(TypeError, self.start(effects=[None]).result, PATIENCE)
+        self.assertEqual(self.kv.count("at/"), 0)
 
     def test_hook_gets_each_transaction(self):
         calls = []
@@ -373,12 +387,13 @@ class TestConsume(GroupTest):
         self.kv = connect("shop", "--read", "j/", "--write", "j/", "--read", "seen/")
         points = connect("points", "--read", "j/", "--read", "at/", "--write", "at/", "--read", "seen/", "--write", "seen/")
         self.append("{7}", "a")
-        self.start(kv=points)
+        self.start(kv=points, effects=["seen/", "unreadable/"])
         self.await_seen({"{7}": "a"})
         self.append("{7}", "b")
         self.await_seen({"{7}": "ab"})
         for options in ({"journals": "other/", "positions": "at/other/"}, {"positions": "other/"}):
             self.assertRaises(ringkv.AccessDeniedError, self.start(kv=points, **options).result, PATIENCE)
+        self.assertRaisesRegex(ringkv.AccessDeniedError, "may not read the positions of the group 'at/'", self.kv.trim, "j/{7}", keep=1)
 
 
 class TestHash(unittest.TestCase):
@@ -420,18 +435,25 @@ class TestRetention(GroupTest):
         self.assertRaisesRegex(ringkv.InvalidRequestError, "has no member 'time'", self.kv.seek, KEY, "time", self.day(1))
 
     def test_trim(self):
+        def trim(want, left, **options):
+            self.assertEqual((self.kv.trim(KEY, **options), self.kv.count(KEY + "/") - 1), (ringkv.TrimResult(*want), left))
+
         self.fill(600)
-        self.kv.put_many({entry_key(3) + "x": "no entry", "a/{7}": f"400.{self.kv.get(entry_key(400)).version}", "b/{7}": "500.0"})
-        for options, want, left in (
-            ({"before": 3, "no_consumers": True}, (2, 3, None), 598),
-            ({"keep": 1, "positions": ["a/", "new/"]}, (0, 1, "new/"), 598),
-            ({"older_than": self.day(10), "stamp": "at", "positions": "a/"}, (7, 10, None), 591),
-            ({"keep": 1, "positions": ["b/", "a/"], "dry_run": True}, (390, 400, "a/"), 591),
-            ({"keep": 1, "positions": ["b/", "a/"]}, (390, 400, "a/"), 201),
-            ({"keep": 150, "positions": "b/"}, (51, 451, None), 150),
-            ({"before": 10**9, "no_consumers": True}, (149, 600, None), 1),
-        ):
-            self.assertEqual((self.kv.trim(KEY, **options), self.kv.count(KEY + "/") - 1), (ringkv.TrimResult(*want), left), options)
+        self.kv.put(entry_key(3) + "x", "no entry")
+        self.define("other/", journals="../k/")
+        trim((2, 3, None), 598, before=3, no_consumers=True)
+        self.define("a/")
+        self.kv.put_many({"old/group/journals": "../j/", "old/{7}": f"500.{self.kv.get(entry_key(500)).version}"})
+        trim((0, 1, "a/"), 598, keep=1)
+        self.place("{7}", 400, "a/").commit()
+        trim((7, 10, None), 591, older_than=self.day(10), stamp="at", positions="a/")
+        trim((390, 400, "a/"), 591, keep=1, dry_run=True)
+        trim((390, 400, "a/"), 201, keep=1, positions=["old/"])
+        self.place("{7}", 600, "a/").commit()
+        trim((51, 451, None), 150, keep=150)
+        trim((49, 500, "old/"), 101, before=10**9)
+        self.kv.put("old/{7}", "600.0")
+        trim((100, 600, None), 1, before=10**9)
 
     def test_trim_keeps_recent_entries_before_backdated_ones(self):
         self.fill(9)
@@ -440,37 +462,70 @@ class TestRetention(GroupTest):
             self.kv.append(KEY, {"at": self.day(0).isoformat()})
         self.assertEqual(self.kv.trim(KEY, older_than=self.day(4), stamp="at", no_consumers=True), ringkv.TrimResult(3, 4, None))
 
-    def test_trim_refuses(self):
+    def test_trim_refuses_bad_arguments(self):
         self.fill(5)
-        self.kv.put_many({"ahead/{7}": "6.0", "replaced/{7}": f"4.{2**50}", "stopped/{7}": "4.0", "bad/{7}": "4"})
-        self.kv.put("stopped/problems/{7}", '{"kind": "changed", "position": "4.0", "reason": "reset"}')
-        for group in ("ahead/", "replaced/", "stopped/"):
-            self.assertRaises(ringkv.JournalChangedError, self.kv.trim, KEY, keep=1, positions=[group])
-        for options in ({"keep": 1}, {"keep": 1, "positions": [""]}, {"keep": 1, "positions": ["bad/"]}):
-            self.assertRaises(ringkv.InvalidRequestError, self.kv.trim, KEY, **options)
         for options in (
-            {}, {"keep": 0}, {"keep": 1, "before": 2}, {"keep": 1, "positions": "a/"}, {"keep": 1, "stamp": "at"},
+            {}, {"keep": 0}, {"keep": 1, "before": 2}, {"keep": 1, "positions": [""]}, {"keep": 1, "stamp": "at"},
             {"older_than": self.day(9)}, {"older_than": datetime.now(), "stamp": "at"}, {"older_than": timedelta(), "stamp": "at"},
             {"older_than": self.day(9), "stamp": "time"},
         ):
-            self.assertRaises(ringkv.InvalidRequestError, self.kv.trim, KEY, no_consumers=True, **options)
-        self.assertRaisesRegex(ringkv.InvalidRequestError, "does not exist", self.kv.trim, "j/{8}", keep=1, no_consumers=True)
-        self.kv.put(KEY, "05")
-        self.assertRaises(ringkv.InvalidRequestError, self.kv.trim, KEY, keep=1, no_consumers=True)
+            self.assertRaises(ringkv.InvalidRequestError, self.kv.trim, KEY, **options)
+        self.assertRaisesRegex(ringkv.InvalidRequestError, "does not exist", self.kv.trim, "j/{8}", keep=1)
         self.assertEqual(self.kv.count(KEY + "/"), 5)
 
-    def test_restore_during_a_trim(self):
+    def test_retention_refuses_what_a_group_may_need(self):
+        def refused(error, text, kv=self.kv, key=KEY, **options):
+            self.assertRaisesRegex(error, text, kv.trim, key, keep=1, **options)
+            self.assertRaisesRegex(error, text, kv.delete_journal, key, **options)
+
         self.fill(5)
-        self.kv.put("at/{7}", f"4.{self.kv.get(entry_key(4)).version}")
-        listing = self.kv.list
-
-        def restored(*args, **options):
-            self.kv.touch(entry_key(4))
-            return listing(*args, **options)
-
-        with mock.patch.object(self.kv, "list", restored):
-            self.assertRaises(ringkv.JournalChangedError, self.kv.trim, KEY, keep=1, positions="at/")
+        self.define()
+        self.place("{7}", 5).commit()
+        refused(ringkv.InvalidRequestError, "'typo/' does not exist.*ringkv group create", positions=["at/", "typo/"])
+        refused(ringkv.InvalidRequestError, "leave out no_consumers", no_consumers=True)
+        refused(ringkv.InvalidRequestError, "beyond the client's prefix", self.kv.with_prefix("j/"), "{7}")
+        for state in ("starting", "rolling_back", "deleting"):
+            self.define(state=state)
+            refused(ringkv.ConditionFailedError, "'at/' is " + state)
+        self.define(state="active")
+        for position in ("6@0", "4@other", "6.0", f"4.{2**50}"):
+            self.managed().put("at/{7}", position).commit()
+            refused(ringkv.JournalChangedError, "ringkv group skip")
+        self.kv.put_many({"at/{7}": "4@0", "at/problems/{7}": '{"kind": "changed", "position": "4@0", "reason": "reset"}'})
+        refused(ringkv.JournalChangedError, "reset")
+        self.kv.put("at/{7}", "4")
+        refused(ringkv.InvalidRequestError, "invalid position")
         self.assertEqual(self.kv.count(KEY + "/"), 5)
+
+    def trim_beside(self, change):
+        """Trims all but one entry, in steps of one. change runs between the plan and the first step."""
+        commit, changes = ringkv._Retention._commit, [change]
+
+        def raced(*args):
+            while changes:
+                changes.pop()()
+            commit(*args)
+
+        with mock.patch.object(ringkv._Retention, "_commit", raced), mock.patch.multiple(ringkv, _TRIM_STEP=1, _RELIST=2):
+            return self.kv.trim(KEY, keep=1)
+
+    def test_rollback_during_a_trim(self):
+        self.fill(5)
+        self.define()
+        self.place("{7}", 5).commit()
+        self.assertEqual(self.trim_beside(lambda: (self.define(), self.place("{7}", 1).commit())), ringkv.TrimResult(0, 1, "at/"))
+
+    def test_new_group_during_a_trim(self):
+        self.fill(5)
+        self.assertEqual(self.trim_beside(self.define), ringkv.TrimResult(1, 1, "at/"))
+
+    def test_journal_that_begins_again_during_a_trim(self):
+        def begin_again():
+            self.kv.delete_journal(KEY)
+            self.append("{7}", "x")
+
+        self.append("{7}", "abc")
+        self.assertEqual((self.trim_beside(begin_again).deleted, self.kv.count(KEY + "/")), (0, 1))
 
 
 if __name__ == "__main__":

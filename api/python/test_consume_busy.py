@@ -10,24 +10,11 @@ from unittest import mock
 
 import ringkv
 from test_consume import record
-from test_consume_stalls import CommandTest, count
+from test_consume_stalls import CommandTest
 from testcluster import eventually
 
 
 class BusyTest(CommandTest):
-    def keep_appending(self, **options):
-        """Gives the journal {1} an entry about every 20 ms until the test ends."""
-        done = threading.Event()
-
-        def append():
-            while not done.wait(0.02):
-                self.kv.append("j/{1}", "a", **options)
-
-        writer = threading.Thread(target=append)
-        writer.start()
-        self.addCleanup(writer.join)
-        self.addCleanup(done.set)
-
     def within(self, seconds, what, so):
         """Is eventually for what takes a moment, or else never happens."""
         deadline = time.monotonic() + seconds
@@ -37,19 +24,6 @@ class BusyTest(CommandTest):
 
 
 class TestBusyJournals(BusyTest):
-    def test_group_begins_at_what_is_left_while_entries_expire(self):
-        """The oldest entry expires during each first call. The newest one does not."""
-        self.keep_appending(ttl=5)
-        eventually("entries expire", lambda: self.kv.get("j/{1}") and not self.kv.get(f"j/{{1}}/{1:019}"))
-
-        def handle(tx, entry):
-            if not self.kv.get("at/{1}"):
-                eventually("it has expired", lambda: not self.kv.get(f"j/{{1}}/{entry.number:019}"))
-            count(tx, entry)
-
-        self.start(handle, from_first_left=True)
-        self.within(20, "an entry takes effect", lambda: self.kv.get("points/{1}"))
-
     def test_lasting_failure_to_read_a_busy_journal_is_reported(self):
         def damaged(*_):
             self.append("{1}", "a")
@@ -59,18 +33,6 @@ class TestBusyJournals(BusyTest):
         with mock.patch.object(ringkv, "_STALL", 0.3), mock.patch.object(ringkv.Follower, "_list", damaged):
             self.start()
             self.within(20, "it is reported", lambda: self.problems)
-
-    def test_new_worker_finds_a_stop_at_the_last_entry(self):
-        self.append("{1}", "ab")
-        worker = self.start()
-        self.await_seen({"{1}": "ab"})
-        self.kv.put(f"j/{{1}}/{2:019}", "erased")
-        self.await_problems({"{1}": "changed"})
-        worker.stop.set()
-        worker.result()
-        self.problems.clear()
-        self.start()
-        self.within(20, "the new worker reports the stop", lambda: self.problems)
 
     def test_worker_obeys_retry_after_while_it_cannot_watch(self):
         """A proxy asks for a pause that is longer than what is left of the worker's wait for an event."""
@@ -110,7 +72,7 @@ class TestHangingCalls(BusyTest):
         self.append("{1}", "!a")
         self.start(self.hang, concurrency=1)
         self.await_problems({"{1}": "failing"})
-        self.resume("{1}", "1.0")
+        self.skip("{1}", 1)
         time.sleep(2)
         self.problems.clear()
         self.within(10, "the worker reports its bound", lambda: any("at its concurrency" in p.reason for p in self.problems))

@@ -57,7 +57,7 @@ class TestEntries(ConfinedTest):
 
     def test_counter_that_is_behind_hides_no_entries(self):
         self.append(9)
-        self.kv.put(KEY, "3")
+        self.managed().put(KEY, "3").commit()
         self.assertRaises(ringkv.JournalChangedError, self.numbers)
 
 

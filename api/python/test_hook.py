@@ -58,6 +58,7 @@ CALLS = {
     "Client.seek": lambda kv: kv.seek("{j}", "at", timedelta(days=1)),
     "Client.delete_journal": lambda kv: kv.delete_journal("{none}", no_consumers=True),
     "Client.trim": lambda kv: kv.trim("{j}", keep=1, no_consumers=True),
+    "Client.groups": lambda kv: kv.groups(),
     "Client.put_ephemeral": lambda kv: kv.put_ephemeral("e", ""),
     "Client.list": lambda kv: list(kv.list()),
     "Client.count": lambda kv: kv.count(),

@@ -29,6 +29,12 @@ class ConfinedTest(test_ringkv.NodesTest):
         super().setUp()
         self.kv = self.kv.with_prefix(self.at)
 
+    def managed(self) -> ringkv.Txn:
+        """A transaction that may change protected keys, as those of the commands do."""
+        txn = self.kv.txn()
+        txn._managed = True
+        return txn
+
 
 class TestFields(ConfinedTest):
     def test_order_in_one_request(self) -> None:
@@ -137,6 +143,37 @@ class TestFields(ConfinedTest):
         self.kv.run_transaction(reads)
 
 
+class TestProtection(ConfinedTest):
+    def test_counter_refuses_ordinary_writes(self) -> None:
+        self.kv.append(KEY, "x")
+        writes: List[Callable[[], object]] = [
+            lambda: self.kv.put(KEY, "0"), lambda: self.kv.delete(KEY), lambda: self.kv.add(KEY), lambda: self.kv.touch(KEY, 60),
+            lambda: self.kv.put_many({KEY: "0"}), lambda: self.kv.update(KEY, lambda old: "0"),
+        ]
+        for write in writes:
+            with self.assertRaisesRegex(ringkv.ProtectedError, re.escape(f'"{KEY}" is a journal')) as caught:
+                write()
+            self.assertEqual(caught.exception.code, "protected")
+        self.assertEqual(self.kv.append(KEY, "y").number, 2)
+
+    def test_append_refuses_a_balance(self) -> None:
+        self.kv.put(KEY, "500")
+        self.assertRaisesRegex(ringkv.NotAJournalError, re.escape(f'"{KEY}" is no journal'), self.kv.append, KEY, "x")
+
+    def test_listing_has_the_types_of_protected_keys(self) -> None:
+        self.kv.append(KEY, "x", content_type="text/plain")
+        want = [getattr(self.kv.get(KEY), "content_type"), None]
+        options: Dict[str, Any]
+        for options in ({}, {"keys_only": True}, {"delimiter": "/"}, {"snapshot": True}):
+            self.assertEqual([item.content_type for item in self.kv.list("j/", **options)], want)
+
+    def test_delete_prefix_refuses_before_it_deletes(self) -> None:
+        self.kv.put_many({f"j/a{i}": "" for i in range(1100)})
+        self.kv.append(KEY, "x")
+        self.assertRaisesRegex(ringkv.ProtectedError, "delete_journal", self.kv.delete_prefix, "j/")
+        self.assertEqual((self.kv.count("j/"), self.kv.delete_prefix(KEY + "/")), (1102, 1))
+
+
 class TestFollow(ConfinedTest):
     def follow(self, after: Any = None) -> ringkv.Follower:
         follower = self.kv.follow(KEY, after)
@@ -208,9 +245,9 @@ class TestFollow(ConfinedTest):
     def test_counter_that_is_behind(self) -> None:
         self.append(7)
         for counter in ("0", "2", "3"):
-            self.kv.put(KEY, counter)
+            self.managed().put(KEY, counter).commit()
             with mock.patch.object(ringkv, "_ROUND_ENTRIES", 2):
-                self.assertRaisesRegex(ringkv.JournalChangedError, "highest one", numbers, self.follow(Position.START))
+                self.assertRaisesRegex(ringkv.JournalChangedError, "below the position", numbers, self.follow(Position.START))
 
     def test_copied_entry(self) -> None:
         last = self.append(3)[1]
@@ -221,11 +258,11 @@ class TestFollow(ConfinedTest):
 
     def test_changed(self) -> None:
         last = self.append(2)[1]
-        self.kv.txn().put(KEY, "1").delete(entry_key(2)).commit()
+        self.managed().put(KEY, "1").delete(entry_key(2)).commit()
         self.assertRaisesRegex(ringkv.JournalChangedError, "counter is at 1", next, self.follow(last))
         self.append(2)
         self.assertRaisesRegex(ringkv.JournalChangedError, "has the version", next, self.follow(last))
-        self.kv.delete(KEY)
+        self.managed().delete(KEY).commit()
         self.assertRaises(ringkv.JournalChangedError, next, self.follow("3.0"))
         self.kv.put(KEY, "{}")
         self.assertRaisesRegex(ringkv.InvalidRequestError, "not the counter", self.follow)

@@ -164,7 +164,7 @@ class TestRecipes(unittest.TestCase):
         self.start("outbox/outbox.py", "ship")
         self.start("outbox/outbox.py", "ship")
         self.start("outbox/outbox.py", "order", *numbers).wait()
-        eventually("the last entry is handled", lambda: self.values("shipping/").get("{orders}", "").startswith("30."))
+        eventually("the last entry is handled", lambda: self.values("shipping/").get("{orders}", "").startswith("30@"))
         self.assertEqual(list(self.values("parcels/").values()), ["1"] * len(numbers))
         self.assertEqual(len(self.values("outbox/{orders}/")), 1)
 

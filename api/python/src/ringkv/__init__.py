@@ -22,10 +22,13 @@ acquired them. An inherited watch connects anew. The calls of a Client block: un
 from ._outcomes import Failure, Written
 from ._errors import (
     AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, IndexExistsError, IndexNotFoundError,
-    InvalidRequestError, KeyLostError, KeyReusedError, LockHeldError, LockLostError, NotJSONError, OutcomeUnknownError, UnavailableError,
+    InvalidRequestError, KeyLostError, KeyReusedError, LockHeldError, LockLostError, NotAJournalError, NotJSONError, OutcomeUnknownError,
+    ProtectedError, RestoreIncompleteError, UnavailableError,
 )
 from ._encoding import OMITTED
-from ._values import DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, TxnResult
+from ._values import (
+    ConsumerGroup, DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, TxnResult,
+)
 from ._journal_errors import JournalChangedError, TrimmedError
 from ._hook import Call
 from ._lock import Lock
@@ -44,9 +47,9 @@ __version__ = "0.10.0"
 
 __all__ = [
     "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch", "Call",
-    "Client", "ConditionFailedError", "ConflictError", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral", "Error", "Event",
-    "Failure", "Follower", "GroupEntry", "IndexExistsError", "IndexNotFoundError", "IndexStatus", "InvalidRequestError", "Item",
-    "JournalChangedError", "JournalProblem", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "NotJSONError",
-    "OMITTED", "OutcomeUnknownError", "Position", "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch",
-    "Written",
+    "Client", "ConditionFailedError", "ConflictError", "ConsumerGroup", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral",
+    "Error", "Event", "Failure", "Follower", "GroupEntry", "IndexExistsError", "IndexNotFoundError", "IndexStatus", "InvalidRequestError",
+    "Item", "JournalChangedError", "JournalProblem", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError",
+    "NotAJournalError", "NotJSONError", "OMITTED", "OutcomeUnknownError", "Position", "ProtectedError", "RestoreIncompleteError",
+    "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]

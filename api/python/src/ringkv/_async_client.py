@@ -26,7 +26,7 @@ from ._hook import Call
 from ._listing import _Listing
 from ._outcomes import Written
 from ._query import Operand, _Query
-from ._values import DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult
+from ._values import ConsumerGroup, DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult
 
 
 class AsyncClient:
@@ -316,8 +316,8 @@ class AsyncClient:
     async def consume(
         self, *, journals: str, positions: str, handle: Callable[[AsyncTx, GroupEntry], object],
         stop: Union[asyncio.Event, threading.Event, None] = None, on_problem: Optional[Callable[[JournalProblem], object]] = None,
-        from_first_left: bool = False, concurrency: Optional[int] = None, takeover: Seconds = 15.0, timeout: Optional[Seconds] = None,
-        max_lag: Optional[Seconds] = None,
+        effects: Union[Data, Iterable[Data], None] = None, from_first_left: bool = False, from_now: bool = False,
+        concurrency: Optional[int] = None, takeover: Seconds = 15.0, timeout: Optional[Seconds] = None, max_lag: Optional[Seconds] = None,
     ) -> None:
         """See Client.consume. handle and on_problem are async def functions or plain ones. Each call of them is a task on the event loop.
 
@@ -331,6 +331,11 @@ class AsyncClient:
         handle_on_loop = functools.partial(calls.handle, handle, self._threads, timeout)
         report = functools.partial(calls.report, on_problem) if on_problem else None
         worker = _Worker(
-            self._blocking, journals, positions, handle_on_loop, report, from_first_left, concurrency, takeover, timeout, max_lag,
+            self._blocking, journals, positions, handle_on_loop, report, effects, from_first_left, from_now, concurrency, takeover, timeout,
+            max_lag,
         )
         await _work(worker, self._threads, calls, stop)
+
+    async def groups(self, *, timeout: Optional[Seconds] = None) -> List[ConsumerGroup]:
+        """See Client.groups."""
+        return await self._threads.request(lambda left: self._blocking.groups(timeout=left), timeout)

@@ -12,12 +12,13 @@ from typing import Any, Callable, Dict, Iterator, List, Mapping, Optional, Proto
 from ._answer import _Answer, _not_ours
 from ._call import _Call
 from ._deadlines import _SILENCE
-from ._encoding import Data, Seconds, T, _bytes, _from_json, _go_duration, _quoted, _text
-from ._errors import Error, InvalidRequestError, OutcomeUnknownError, UnavailableError
+from ._encoding import Data, Seconds, T, _all, _bytes, _from_json, _go_duration, _quoted, _text
+from ._errors import ConditionFailedError, Error, InvalidRequestError, OutcomeUnknownError, ProtectedError, UnavailableError
 from ._hook import _attempted
+from ._journal import _is_protected
 from ._protocols import _Reader, _Requester
 from ._request import _Request
-from ._txn import _Op
+from ._txn import Txn, _Op
 from ._values import Item
 
 _BATCH_OPS, _BATCH_BYTES = 1024, 1_000_000  # limits of a batch: operations, and bytes of their JSON; nginx allows 1 MiB by default
@@ -49,6 +50,32 @@ def _get_each(
 
     ops = [_Op("get", name, None, {}) for name in names]
     return _many(client, "get_many", ops, item, alone, timeout)
+
+
+def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds]) -> int:
+    """See Client.delete_prefix. It lists the keys twice, so that it needs no memory for them."""
+    if not _bytes(prefix, "prefix"):
+        raise InvalidRequestError("delete_prefix: the prefix is empty")
+    op = _quoted("delete_prefix", prefix)
+    if protected := next(filter(_is_protected, client.list(prefix, keys_only=True, timeout=timeout)), None):
+        raise ProtectedError(
+            f'{op}: {protected.key!r:.80} belongs to a journal or a consumer group: first use delete_journal, or "ringkv group delete"'
+        )
+    listing, gone = client.list(prefix, keys_only=True, timeout=timeout), 0
+    items: Sequence[Item]
+
+    def delete(kv: _BatchClient, i: int, left: float) -> bool:
+        key = items[i].key
+        try:
+            Txn(kv).if_version(key, items[i].version).delete(key)._run(_quoted("delete", key), None, left)
+            return True
+        except ConditionFailedError as e:
+            return e.version == 0
+
+    while items := list(itertools.islice(listing, 1000)):
+        ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
+        gone += sum(_all(_many(client, op, ops, lambda _, result: True, delete, timeout)))
+    return gone
 
 
 def _many(

@@ -15,7 +15,8 @@ from ._deadlines import _WRITE, _interruption, _reserve
 from ._encoding import _from_json, _quoted, _short, _text
 from ._errors import (
     AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, IndexExistsError, IndexNotFoundError,
-    InvalidRequestError, KeyReusedError, LockHeldError, LockLostError, NotJSONError, OutcomeUnknownError, UnavailableError,
+    InvalidRequestError, KeyReusedError, LockHeldError, LockLostError, NotAJournalError, NotJSONError, OutcomeUnknownError, ProtectedError,
+    RestoreIncompleteError, UnavailableError,
 )
 from ._outcomes import Failure
 from ._request import _GivenUp, _Request
@@ -30,6 +31,9 @@ _ERRORS: Dict[str, Type[Error]] = {
     "cursor_too_old": CursorTooOldError,
     "index_not_found": IndexNotFoundError,
     "index_exists": IndexExistsError,
+    "protected": ProtectedError,
+    "not_a_journal": NotAJournalError,
+    "restore_incomplete": RestoreIncompleteError,
     "unauthorized": AccessDeniedError,
     "forbidden": AccessDeniedError,
     "disk_full": UnavailableError,
@@ -41,7 +45,7 @@ _ERRORS: Dict[str, Type[Error]] = {
 _TRY_AGAIN = {408: "request_timeout", 429: "too_many_requests"}
 
 # In the text of a problem with one of these codes, the full name of a key follows these words.
-_BEFORE_A_NAME = {"forbidden": " for ", "invalid_request": " did you mean "}
+_BEFORE_A_NAME = {"forbidden": " for ", "invalid_request": " did you mean ", "protected": "", "not_a_journal": ""}
 
 
 class _Call:
@@ -214,7 +218,7 @@ class _Call:
 
     def _without_prefix(self, detail: str, code: str, failed: List[Dict[str, Any]]) -> str:
         """The text of a problem, with the keys as the client names them."""
-        if words := _BEFORE_A_NAME.get(code):
+        if (words := _BEFORE_A_NAME.get(code)) is not None:
             return detail.replace(words + json.dumps(_text(self._prefix), ensure_ascii=False)[:-1], words + '"', 1)
         if not failed:
             return detail

@@ -2,30 +2,27 @@
 
 from __future__ import annotations
 
-import contextlib
 import copy
 import inspect
-import itertools
 import re
 import threading
-import urllib.parse
 from datetime import datetime, timedelta
 from typing import Any, Callable, ContextManager, Dict, Iterable, Iterator, List, Mapping, Optional, Sequence, Set, Tuple, Union
 
 from ._answer import _Answer
-from ._batches import _get_each, _many
+from ._batches import _delete_prefix, _get_each, _many
 from ._cluster import _Cluster
 from ._contention import _Contention
 from ._credentials import _Credentials
 from ._deadlines import _PARTING
 from ._encoding import (
-    OMITTED, Data, Document, Seconds, T, _Omissible, _all, _bytes, _full, _given, _integers, _key_list, _path, _quoted, _seconds, _text,
+    OMITTED, Data, Document, Seconds, T, _Omissible, _all, _bytes, _given, _integers, _key_list, _path, _quoted, _seconds, _text,
 )
 from ._ephemeral import Ephemeral
 from ._errors import ConditionFailedError, Error, InvalidRequestError
 from ._follower import Follower, _EntryPages
 from ._functions import _refuse_coroutine, _require_plain
-from ._group import _FOLDER
+from ._group import _list_groups
 from ._group_worker import _Worker
 from ._hook import Call, _background, _batched, _hooked, _is_generator
 from ._indexes import _Creation, _drop_index, _list_indexes
@@ -38,8 +35,8 @@ from ._request import _Request
 from ._retention import _Retention
 from ._sender import _Sender
 from ._tx import Tx, _run_transaction
-from ._txn import Txn, _Op, _conditional
-from ._values import DeleteJournalResult, Entry, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult
+from ._txn import Txn, _conditional
+from ._values import ConsumerGroup, DeleteJournalResult, Entry, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult
 from ._watch import Watch
 
 
@@ -228,27 +225,10 @@ class Client:
 
         It is not atomic: after an error, some keys are deleted and others not. A key that somebody writes meanwhile may stay. The
         prefix must not be empty, so that a variable without a value does not delete everything.
+
+        If the prefix has a journal's counter or a key of a consumer group, it raises a ProtectedError before it deletes anything.
         """
-        if not _bytes(prefix, "prefix"):
-            raise InvalidRequestError("delete_prefix: the prefix is empty")
-        listing, gone = self.list(prefix, keys_only=True, timeout=timeout), 0
-        items: Sequence[Item]
-
-        def delete(kv: Client, i: int, left: float) -> bool:
-            try:
-                kv.delete(items[i].key, if_version=items[i].version, timeout=left)
-                return True
-            except ConditionFailedError as e:
-                return e.version == 0
-
-        while items := list(itertools.islice(listing, 1000)):
-            for item in items:
-                if f"/{item.key}".endswith("/" + _FOLDER):  # it goes first, so that workers take no deleted position for a new journal
-                    with contextlib.suppress(ConditionFailedError):
-                        self.delete(item.key, if_version=item.version, timeout=timeout)
-            ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
-            gone += sum(_all(_many(self, _quoted("delete_prefix", prefix), ops, lambda _, result: True, delete, timeout)))
-        return gone
+        return _delete_prefix(self, prefix, timeout)
 
     @_hooked("touch", "key")
     def touch(
@@ -518,9 +498,12 @@ class Client:
         before the first entry whose member stamp is at or after that time. An entry without a readable stamp is never old: trim deletes
         the old ones before it, and then raises an InvalidRequestError.
 
-        positions names the groups that consume the journal, as in consume. Without any, pass no_consumers. It keeps the last entry,
-        and every entry from a group's position on; all entries if a group has no position. It raises a JournalChangedError if the
-        journal no longer has such a position.
+        It finds the consumer groups of the journal. It keeps the last entry, and every entry from a group's position on; all entries if
+        a group has no position. The token needs read for their positions. It raises a JournalChangedError if a position belongs to
+        another history of the journal, and a ConditionFailedError while a group is being created, rolled back or deleted.
+
+        positions and no_consumers are optional checks. It deletes nothing if a group in positions does not exist, or if one exists
+        despite no_consumers.
 
         It deletes in steps, the oldest first; timeout is for each request. After an error, call it again. dry_run only counts.
         """
@@ -543,15 +526,16 @@ class Client:
         condition that nothing was appended. After an error, call it again. The token needs read and write for the positions too.
 
         If the journal was deleted in another way, and there is no older_than, it deletes the positions that are left. It refuses a
-        number without entries, because that may be a balance, unless a named group has handled an entry of that journal.
+        number without entries that no append has made a counter, because that may be a balance.
         """
         age = _given(older_than=older_than).get("older_than")
         return _Retention(self, "delete journal", key, age, stamp, positions, no_consumers, dry_run, timeout).delete()
 
     def consume(
         self, *, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object], stop: Optional[threading.Event] = None,
-        on_problem: Optional[Callable[[JournalProblem], object]] = None, from_first_left: bool = False, concurrency: Optional[int] = None,
-        takeover: Seconds = 15.0, timeout: Optional[Seconds] = None, max_lag: Optional[Seconds] = None,
+        on_problem: Optional[Callable[[JournalProblem], object]] = None, effects: Union[Data, Iterable[Data], None] = None,
+        from_first_left: bool = False, from_now: bool = False, concurrency: Optional[int] = None, takeover: Seconds = 15.0,
+        timeout: Optional[Seconds] = None, max_lag: Optional[Seconds] = None,
     ) -> None:
         """Works in a consumer group: it calls handle(tx, entry) for each entry of its share of the journals, old and new ones.
 
@@ -564,28 +548,37 @@ class Client:
         exactly once, in the order of its journal. handle may run more than once for an entry, as in run_transaction: give outside
         receivers a business id. Consecutive entries may share one tx, and the hook gets a call for each transaction.
 
-        If handle raises an Exception, its journal waits, and retries with pauses that grow to a minute. If entries were trimmed or
-        replaced, the journal stops until "ringkv journal resume". All other journals go on. on_problem gets the reason, one call at a
-        time; the default is a warning to the logger "ringkv". A journal without a position requires entry 1, unless from_first_left.
+        effects has the prefixes below which handle writes, such as ["points/sum/"]; a str is one prefix, and [] declares that it writes
+        nothing. Any other write fails its entry. Without effects, restores and "ringkv group rollback" must be told them.
+
+        The first worker creates the group. It begins at entry 1, with from_first_left at the oldest entry that is left, and with
+        from_now after the last one. Later journals begin at entry 1. If there are journals, and positions or effects exist already, it
+        raises instead, and only "ringkv group create" creates the group. Workers wait during a rollback, and raise after a delete.
+
+        If handle raises an Exception, its journal waits, and retries with pauses that grow to a minute. If its next entry is missing, it
+        stops until that is restored, or until "ringkv group skip". All other journals go on. on_problem gets the reason, one call at a
+        time; the default is a warning to the logger "ringkv".
 
         A call of handle that has run for 30 s is reported as failing too. It goes on, and may still commit, unless it has exceeded a
         timeout that is given here. That also limits each request of a transaction. Threads handle concurrency journals at a time. The
         default is 8, and up to 64 further ones with such a call.
 
-        If the folder positions is deleted while it runs, journals without a position wait until it is restored, or a worker starts.
-
-        With max_lag, which is at least takeover, the group reports to the cluster. Health then warns if an entry has waited longer, if
-        no worker has reported for that long, or if a journal needs an operator.
+        The group reports to the cluster. Health warns if an entry has waited longer than max_lag, if no worker has reported for that
+        long, or if a journal needs an operator. max_lag is at least takeover, and by default five minutes.
 
         Once it has reached the cluster, it outlasts outages. It returns when stop is set or the client is closed. It raises on
         KeyboardInterrupt, on an exception of on_problem, and on an Error that no retry can fix. In all cases it first waits for its
         running transactions, and leaves the group. It gives up a call of handle that has run for 30 s, or for a longer timeout.
         """
-        worker = _Worker(self, journals, positions, handle, on_problem, from_first_left, concurrency, takeover, timeout, max_lag)
+        worker = _Worker(
+            self, journals, positions, handle, on_problem, effects, from_first_left, from_now, concurrency, takeover, timeout, max_lag,
+        )
         _background(worker.run)(stop or worker.ended)
 
-    def _group_target(self, positions: str) -> str:
-        return "/v1/consumer-groups?" + urllib.parse.urlencode({"positions": _full(self._prefix, positions)})
+    @_hooked("groups")
+    def groups(self, *, timeout: Optional[Seconds] = None) -> List[ConsumerGroup]:
+        """Returns all consumer groups whose folders overlap the token's prefixes, even those without workers, ordered by positions."""
+        return _list_groups(self, "groups", timeout)
 
     # Requests
 

@@ -94,5 +94,23 @@ class IndexExistsError(InvalidRequestError):
     code = "index_exists"
 
 
+class ProtectedError(InvalidRequestError):
+    """The key is the counter of a journal, or belongs to a consumer group. No ordinary write changes or deletes it."""
+
+    code = "protected"
+
+
+class NotAJournalError(InvalidRequestError):
+    """The key of an append exists, and is not the counter of a journal. If it should be one, run "ringkv journal adopt"."""
+
+    code = "not_a_journal"
+
+
+class RestoreIncompleteError(Error):
+    """A restore has left out keys of journals or consumer groups. It has written all other keys."""
+
+    code = "restore_incomplete"
+
+
 class AccessDeniedError(Error):
     """The access token is missing, not valid any more, or does not permit this."""

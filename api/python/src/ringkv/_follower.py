@@ -144,9 +144,7 @@ class Follower:
         at = self._at()
         if at and count < at.number:
             how = f"the counter is at {count}, below the position {at}: a restore or a writer has reset it"
-            advice = "If there are entries above the counter, first follow docs/stopped-journals.md to set it to the number of the highest one"
-            self._error = error = self._changed(at, f"{how}. {advice}")
-            error._restarted = counter is not None
+            self._error = self._changed(at, how)
         elif at and found and found[0].number == at.number and at.version not in (0, found[0].position.version):
             version = found[0].position.version
             self._error = self._changed(at, f"the entry at position {at} has the version {version}: a restore or a writer has replaced it")
@@ -204,7 +202,7 @@ class Follower:
         if gap and wanted == lacked and at:
             how = f"entry {wanted} was deleted or has expired, and the journal continues with entry {first}"
             self._error = error = TrimmedError(f"{self._op}: {how}. To accept the loss, follow after {first - 1}.0")
-            error.first, error._reason, error._left = first, how, found[-1].position if found else None
+            error.first, error._reason = first, how
 
     def _wait(self, until: float) -> bool:
         """Waits until the journal may have changed. Returns False if the time is over first, or the follower is closed."""

@@ -3,23 +3,33 @@
 from __future__ import annotations
 
 import contextlib
+import heapq
+import itertools
 import os
-from typing import Iterable, List, Optional, Protocol, Tuple
+import re
+from dataclasses import dataclass
+from typing import Any, Callable, Dict, Iterable, Iterator, List, Optional, Protocol, Sequence, Tuple
 
 from ._batches import _BatchClient
-from ._encoding import Data, Seconds, _bytes, _entry_number, _full, _has_tag, _quoted, _text
-from ._errors import ConditionFailedError, ConflictError, CursorTooOldError, InvalidRequestError, OutcomeUnknownError, UnavailableError
-from ._journal import _Journal
+from ._encoding import Data, Seconds, _MAX_INT, _bytes, _entry_key, _entry_number, _full, _has_tag, _quoted, _text
+from ._errors import ConflictError, CursorTooOldError, InvalidRequestError, OutcomeUnknownError, UnavailableError
+from ._journal import _COUNTER_TYPE, _GROUP_TYPE, _Journal, _POSITION_TYPE
 from ._journal_errors import JournalChangedError
-from ._txn import Txn
-from ._values import Item, JournalProblem, Position
+from ._protocols import _Requester
+from ._request import _Request
+from ._txn import Ops, Txn
+from ._values import ConsumerGroup, Item, JournalProblem, Position, _version
 
-_FOLDER = "group/journals"  # the key below the positions of a group that has the path to its journals
-_PROBLEMS, _LIVE = "problems/", "live/"  # folders below the positions of a group, as in the Go SDK
+_DEFINITION, _ENDED = "group/journals", "group/ended"  # keys below the positions of a group, as in the Go SDK
+_PROBLEMS, _LIVE = "problems/", "live/"  # folders there
 _WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
+_GROUPS = "/v1/consumer-groups"
+_PROBED = 32  # entries that one request reads for their versions. Each may have a large value
 
 # A later request may succeed after these errors.
 _PASSING = (UnavailableError, OutcomeUnknownError, ConflictError, CursorTooOldError)
+
+_Row = Tuple[str, Optional[Item], Optional[Item], Optional[Item]]  # a name, with its counter, position and problem
 
 
 def _folder(what: str, prefix: Data) -> str:
@@ -27,6 +37,48 @@ def _folder(what: str, prefix: Data) -> str:
     if not folder.endswith("/"):
         raise InvalidRequestError(f'{what} is {prefix!r:.80}: it must name a folder, and end with "/"')
     return folder
+
+
+def _upgrade_pending(op: str) -> InvalidRequestError:
+    """Stands for the answer of a node of 0.9.0, which knows neither managed transactions nor the list of groups."""
+    error = InvalidRequestError(f'{op}: this needs feature level 18: upgrade all nodes, and run "ringkv upgrade finish"')
+    error.code = "upgrade_pending"
+    return error
+
+
+def _list_groups(client: _Requester, op: str, timeout: Optional[Seconds]) -> List[ConsumerGroup]:
+    try:
+        found = client._send(_Request(op, "GET", _GROUPS, slow=True), timeout).json()["groups"] or ()
+    except InvalidRequestError as e:
+        if e.code == "method_not_allowed":
+            raise _upgrade_pending(op) from None
+        raise
+    return [ConsumerGroup(g["positions"], g["journals"], g.get("effects"), g.get("id", ""), g["state"], g["version"]) for g in found]
+
+
+def _journal_id(counter: Optional[Item]) -> Optional[str]:
+    """The id in the content type of a counter; None if it is absent or unmarked."""
+    kind = counter and counter.content_type or ""
+    return kind[len(_COUNTER_TYPE) :] if kind.startswith(_COUNTER_TYPE) else None
+
+
+def _if_same_journal(txn: Ops, counter: Item) -> Ops:
+    """Requires the journal's id. An unmarked counter has none, so it needs its version; an append that changes that also marks it."""
+    if _journal_id(counter) is None:
+        return txn.if_version(counter.key, counter.version)
+    return txn._require("key", counter.key, content_type=counter.content_type)
+
+
+@dataclass(frozen=True)
+class _Definition:
+    """The key _DEFINITION as it was read. A group of 0.9.0 has the id "" until it is adopted."""
+
+    version: int
+    members: Dict[str, Any]  # of its JSON, as in internal/keyformat. A worker writes back those that it does not know
+
+    @property
+    def active(self) -> bool:
+        return bool(self.members["state"] == "active")
 
 
 class _GroupClient(_BatchClient, Protocol):
@@ -46,56 +98,119 @@ class _Group:
         return [self.journals + name, self.positions + name, self.positions + _PROBLEMS + name]
 
     def status(self, name: str) -> _Status:
+        """Separate reads may show a journal as changed after an append or a delete. So it confirms that while the position is unmoved."""
         status = _Status(self, name, *self.client.get_many(self.keys(name), timeout=self._timeout))
-        if status.unstored:  # separate reads may show that after an append, or after a delete of the journal
-            status = _Status(self, name, *self.client._snapshot(self.keys(name), self._timeout))
+        while status.unstored:
+            earlier, counter = status, self.client.get(self.journals + name, timeout=self._timeout)
+            status = _Status(self, name, counter, *self.client.get_many(self.keys(name)[1:], timeout=self._timeout))
+            if _version(status.stored_position) == _version(earlier.stored_position):
+                break
         return status
 
-    def _path(self) -> bytes:
-        """The path from the positions to the journals, such as "../../ledger/". It takes their full names, so all clients agree."""
-        origin, target = (self.client._prefix + _bytes(folder, "folder") for folder in (self.positions, self.journals))
+    def put_position(self, txn: Ops, name: str, position: str) -> Ops:
+        """Only this put is managed, so the writes of a handler in the same transaction cannot change protected keys."""
+        return txn._do("put", self.positions + name, position.encode(), {"content_type": _POSITION_TYPE, "managed": True})
+
+    def place(self, txn: Txn, status: _Status, position: str) -> Txn:
+        """Writes a first or a converted position. Workers of 0.9.0 may have left a problem, which belongs to no such position."""
+        counter_key, position_key, problem_key = self.keys(status.name)
+        txn.if_version(position_key, _version(status.stored_position))
+        if status.counter:
+            txn.if_exists(counter_key)
+        if status.stored_problem:
+            txn.delete(problem_key)
+        return self.put_position(txn, status.name, position)
+
+    def converted(self, statuses: Sequence[_Status]) -> List[str]:
+        """The present form of positions of 0.9.0. A journal that a worker of 0.9.0 would stop as changed gets the id of no journal."""
+        positions = []
+        for status, version in zip(statuses, self.entry_versions([(status.name, status.handled) for status in statuses])):
+            replaced = status.old and status.handled and version and status.old.version not in (0, version)
+            changed = replaced or status.problem and status.problem.kind == "changed"
+            positions.append(f"{status.handled}@{'changed' if changed else status.id}")
+        return positions
+
+    def entry_versions(self, entries: Sequence[Tuple[str, int]]) -> Iterator[int]:
+        """Takes the names of journals with numbers, and yields 0 for an absent entry."""
+        keys = [_entry_key(_bytes(self.journals + name, "key"), number) for name, number in entries]
+        for i in range(0, len(keys), _PROBED):
+            yield from map(_version, self.client.get_many(keys[i : i + _PROBED], timeout=self._timeout))
+
+    # The definition
+
+    def path_to(self, prefix: str) -> bytes:
+        """The path from the positions to a prefix, such as "../../ledger/". It takes their full names, so all clients agree."""
+        origin, target = (_full(self.client._prefix, name) for name in (self.positions, prefix))
         shared = origin.rfind(b"/", 0, len(os.path.commonprefix([origin, target]))) + 1
         return b"../" * origin[shared:].count(b"/") + target[shared:]
 
-    def check_folder(self) -> bool:
-        """Returns whether the group has stored its folder of journals, and raises if that is another one."""
-        stored = self.client.get(self.positions + _FOLDER, timeout=self._timeout)
-        if stored is None or stored.value == self._path():
-            return stored is not None
-        prefix = _text(self.client._prefix)
-        folder, path = prefix + self.positions, _text(stored.value)
+    def follow(self, path: str) -> bytes:
+        """Is the inverse of path_to, but returns a full name."""
+        folder = _full(self.client._prefix, self.positions)
         while path.startswith("../") and folder:
-            folder, path = folder[: folder.rfind("/", 0, -1) + 1], path[3:]
-        raise InvalidRequestError(
-            f"the group {self.positions!r} consumes the journals in {(folder + path).removeprefix(prefix)!r}, not those in {self.journals!r}: "
-            "correct the folder, or give it positions of its own. "
-            f"If the stored folder is wrong, or the journals have moved, stop the workers and delete the key {self.positions + _FOLDER!r}"
+            folder, path = folder[: folder.rfind(b"/", 0, -1) + 1], path[3:]
+        return folder + _bytes(path, "path")
+
+    def definition(self) -> Optional[_Definition]:
+        return self.decode(self.client.get(self.positions + _DEFINITION))
+
+    def decode(self, stored: Optional[Item]) -> Optional[_Definition]:
+        """Raises if the group consumes another folder."""
+        if stored is None:
+            return None
+        try:
+            members = stored.json() if stored.content_type == _GROUP_TYPE else {"journals": _text(stored.value), "state": "active"}
+            members = {"id": "", "state": "", **members}
+            journals = self.follow(members["journals"])
+        except (ValueError, LookupError, TypeError, AttributeError):
+            raise InvalidRequestError(f'the definition of the group {self.positions!r} is damaged: run "ringkv group rollback"') from None
+        if journals != _full(self.client._prefix, self.journals):
+            raise self.other_folder(journals)
+        return _Definition(stored.version, members)
+
+    def other_folder(self, journals: bytes) -> InvalidRequestError:
+        return InvalidRequestError(
+            f"the group {self.positions!r} consumes the journals in {_text(journals.removeprefix(self.client._prefix))!r}, not those in "
+            f"{self.journals!r}: correct the folder, or give it positions of its own"
         )
 
-    def claim_folder(self) -> None:
-        """Stores the folder. It first checks that the journals do not lie deeper, so that this mistake leaves nothing to delete."""
-        stray = None
-        for item in self.client.list(self.journals, start=self.journals + "\0", delimiter="/"):
-            name = item.key[len(self.journals) :]
-            if item.folded:
-                stray = stray or self.examine_folder(name)[0]
-            elif _has_tag(_full(self.client._prefix, item.key)):
-                break
-        else:
-            if stray and stray.error:
-                raise stray.error
-        try:
-            self.client.txn().if_absent(self.positions + _FOLDER).put(self.positions + _FOLDER, self._path()).commit()
-        except ConditionFailedError:
-            self.check_folder()
+    # Finding journals
+
+    def rows(self, gives_up: Callable[[Exception], bool], advanced: Callable[[], None]) -> Iterator[_Row]:
+        """Yields the names directly below the journals, the positions and the problems in their order, each with its item in all three.
+
+        After an error that may pass it continues, unless gives_up. Under a token's limit, a scan that began anew might never end.
+        """
+
+        def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
+            last = ""
+            while True:
+                try:
+                    for item in self.client.list(folder, start=last or folder + "\0", delimiter="/"):
+                        if item.key != last:
+                            yield _bytes(item.key[len(folder) :], "key"), folder, item
+                            last = item.key
+                            advanced()
+                    return
+                except _PASSING as e:
+                    if gives_up(e):
+                        raise
+
+        folders = self.keys("")
+        for name, found in itertools.groupby(heapq.merge(*map(names, folders)), lambda row: row[0]):
+            items = {folder: item for _, folder, item in found}
+            yield _text(name), items.get(folders[0]), items.get(folders[1]), items.get(folders[2])
+
+    def may_be_journal(self, name: str) -> bool:
+        return not name.endswith("/") and _has_tag(_full(self.client._prefix, self.journals + name))
 
     def examine_folder(self, folder: str) -> Tuple[Optional[JournalProblem], bool]:
         """Returns the problem of a folder directly below the journals, and whether it contains entries.
 
         It has none if it is that of a journal, or is gone: a listing may have missed the counter of a first append, or precede a delete.
         """
-        counter = self.client.get(self.journals + folder[:-1]) if folder != "/" else None
-        if counter and _Status(self, folder[:-1], counter, None, None).is_journal():
+        status = self.status(folder[:-1]) if folder != "/" else None
+        if status and status.counter and status.is_journal():
             return None, False
         problem = None
         for item in self.client.list(self.journals + folder, keys_only=True):
@@ -114,7 +229,7 @@ class _Group:
         error = InvalidRequestError(
             f"{_quoted('the folder', self.journals + folder)} contains keys that belong to no journal directly below "
             f"{self.journals!r:.80}. If journals lie one folder deeper, name that folder as their prefix. "
-            "The name of a journal must not contain a slash. If a counter was deleted, restore it"
+            "The name of a journal must not contain a slash"
         )
         return JournalProblem(folder, "invalid", str(error), error)
 
@@ -123,42 +238,61 @@ class _Status:
     """A journal's counter, and what a group has stored about it, as they were read or written."""
 
     def __init__(self, group: _Group, name: str, counter: Optional[Item], position: Optional[Item], problem: Optional[Item]) -> None:
+        self.name = name
         self.counter, self.stored_position, self.stored_problem = counter, position, problem  # the problem may be of an earlier position
+        self.id = _journal_id(counter) or "0"
         self.last = self.handled = 0  # the numbers of the counter and of the position
-        self.position: Optional[Position] = None
+        self.old: Optional[Position] = None  # the position, if it has the form of 0.9.0
         self.problem: Optional[JournalProblem] = None
-        self.restarted = False  # the counter has been seen below the position
-        self.folder_stored = False  # _FOLDER has existed after these were read
-        self.unstored = False  # problem is such a counter, or an absent one, and no worker has stored that yet
+        self.unstored = False  # problem says that the journal has changed, and no worker has stored that yet
+        self.unmarked = False  # problem says only that the counter is an ordinary number, in which the group has no position
         try:
             self.last = _Journal(group.client, "consume", group.journals + name, None).count(counter)
             if position:
-                self._decode(name, group.positions + name, position)
+                self._judge(position, self._decode(position))
+            elif counter and _journal_id(counter) is None:
+                self.unmarked = True
+                raise InvalidRequestError(f'{counter.key!r:.80} is no journal: if it should be, run "ringkv journal adopt"')
         except InvalidRequestError as e:
             self.problem = JournalProblem(name, "invalid", str(e), e)
-            return
-        self.note_counter(name, self.last, counter is not None)
 
-    def note_counter(self, name: str, counter: int, exists: bool) -> None:
-        """Stops the journal if a counter is below the position. An absent one may still be restored with all its entries."""
-        known = self.problem
-        if counter < self.handled and (not known or known.kind == "failing" or known.stopped and exists and not self.restarted):
-            how = f"the counter is at {counter}, below the position {self.position}: a restore or a writer has reset it"
-            error = JournalChangedError(how)
-            error.position = self.position or Position.START
-            self.problem = JournalProblem(name, "changed", how, error)
-            self.restarted = exists
-            self.unstored = True
-
-    def _decode(self, name: str, key: str, position: Item) -> None:
-        try:
-            self.position = Position.parse(position.value)
-        except InvalidRequestError as e:
-            raise InvalidRequestError(f"{_quoted('the key', key)} has an invalid {e}") from None
-        self.handled = self.position.number
+    def _decode(self, position: Item) -> str:
+        """Returns the id in the position."""
         with contextlib.suppress(ValueError, LookupError, TypeError):
             if self.stored_problem and (stored := self.stored_problem.json())["position"] == position.text:
-                self.problem, self.restarted = JournalProblem(name, stored["kind"], stored["reason"]), bool(stored.get("restarted"))
+                self.problem = JournalProblem(self.name, stored["kind"], stored["reason"])
+        if (found := re.fullmatch(rb"([0-9]{1,19})@(.+)", position.value)) and int(found[1]) <= _MAX_INT:
+            self.handled = int(found[1])
+            return _text(found[2])
+        try:
+            self.old = Position.parse(position.value)
+        except InvalidRequestError:
+            raise InvalidRequestError(f"{_quoted('the key', position.key)} has the invalid position {position.value!r:.80}") from None
+        self.handled = self.old.number
+        return self.id
+
+    def _judge(self, position: Item, journal_id: str) -> None:
+        """Stops the journal unless it is the one that the position belongs to."""
+        if self.problem and self.problem.kind == "changed":  # that holds, even if the counter reaches the position again
+            return
+        if not self.counter and (self.handled or not self.old):
+            how = f"the counter is absent, but the position is {_text(position.value)}"
+        elif journal_id != self.id:
+            how = f"the position {_text(position.value)} belongs to another history of the journal, which has the id {self.id}"
+        elif self.last < self.handled:
+            how = f"the counter is at {self.last}, below the position {_text(position.value)}"
+        else:
+            return
+        self.problem, self.unstored = JournalProblem(self.name, "changed", how, self.changed(how)), True
+
+    def changed(self, text: str) -> JournalChangedError:
+        error = JournalChangedError(text)
+        error.position = self.at()
+        return error
+
+    def at(self) -> Position:
+        """The position, as a Follower takes it."""
+        return Position(self.handled, 0) if self.handled else Position.START
 
     def is_journal(self) -> bool:
         """Whether the name is that of a journal, or was one when the group stored its position."""

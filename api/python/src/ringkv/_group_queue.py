@@ -17,7 +17,7 @@ from ._batches import _get_each
 from ._encoding import _all, _bytes, _entry_key
 from ._errors import Error
 from ._follower import _ROUND_ENTRIES
-from ._group import _FOLDER, _Group, _Status
+from ._group import _DEFINITION, _Definition, _Group, _Status
 from ._values import Entry, Item, Position
 
 _MAX_DUE = 100_000  # journals in a worker's queue; further ones wait for a scan, which waits for room
@@ -51,10 +51,6 @@ class _Due:
         self.read: Optional[_SharedRead] = None  # for its next turn
         self.retrying = False  # its turn holds one of the slots for retries
         self.resumed: Optional[threading.Event] = None  # is set when an operator resumes it; None unless its turn is slow
-
-        # The values and versions of its counter in the watch: the last one, and the last one that was not above its predecessor.
-        self.counter: Optional[Position] = None
-        self.low_counter: Optional[Position] = None
 
         # Only health depends on these. After a takeover it is scanning until a turn has looked at it, and then catching up.
         self.seen: List[Tuple[int, float]] = []  # ascending: the entries up to each number have waited since its time
@@ -114,17 +110,6 @@ class _DueJournals:
                 journal.inherited = number
                 self._set_phase(journal, _SCANNING)
             journal.saw(number, min(scan.since if scan else math.inf, time.monotonic()))
-            return True
-
-    def add_counter(self, name: str, counter: Position) -> bool:
-        """Is add for a put of the counter."""
-        with self._changed:
-            if not self.add(name, counter.number):
-                return False
-            journal = self._journals[name]
-            if not journal.counter or counter.number <= journal.counter.number:
-                journal.low_counter = counter
-            journal.counter = counter
             return True
 
     def _push(self, name: str, pause: float) -> None:
@@ -314,6 +299,7 @@ class _SharedRead:
         self._lock = threading.Lock()  # is held while it reads
         self._statuses: Dict[str, _Status] = {}
         self._entries: Dict[str, List[Entry]] = {}  # of the journals that need no listing
+        self.definition: Optional[_Definition] = None  # as it was read after the statuses
         self._ended: Optional[float] = None
         for journal in waiting:
             if not journal.read and not journal.name.endswith("/"):
@@ -327,7 +313,7 @@ class _SharedRead:
                 self._read_statuses(group)
                 self._read_entries(group)
                 self._ended = time.monotonic()
-        if time.monotonic() > self._ended + _SHARED_READ:
+        if not self.definition or time.monotonic() > self._ended + _SHARED_READ:
             return None, None
         return self._statuses.pop(name, None), self._entries.pop(name, None)
 
@@ -340,19 +326,17 @@ class _SharedRead:
                     self._statuses[name] = status
 
     def _read_entries(self, group: _Group) -> None:
-        """Gets the entries from the position to the counter, if they are few. If one is missing or was replaced, a listing must decide."""
+        """Gets the definition, and the entries after each position if they are few. If one is missing, a listing must decide."""
         numbers = {
-            name: range(max(status.handled, 1), status.last + 1) for name, status in self._statuses.items()
-            if not status.problem and status.last and status.last - status.handled <= _SHORT_BACKLOG
+            name: range(status.handled + 1, status.last + 1) for name, status in self._statuses.items()
+            if not status.problem and status.last - status.handled <= _SHORT_BACKLOG
         }
         keys = [_entry_key(_bytes(group.journals + name, "key"), number) for name in numbers for number in numbers[name]]
-        results = iter(_get_each(group.client, [group.positions + _FOLDER, *keys], _SHARED_READ, batched=True))
-        folder = next(results)
-        for status in self._statuses.values():
-            status.folder_stored = isinstance(folder, Item)
+        results = iter(_get_each(group.client, [group.positions + _DEFINITION, *keys], _SHARED_READ, batched=True))
+        with contextlib.suppress(Error):
+            self.definition = group.decode(*_all([next(results)]))
         for name in numbers:
-            found, at = {number: next(results) for number in numbers[name]}, self._statuses[name].position or Position.START
-            handled = found.pop(at.number, None)
+            found = {number: next(results) for number in numbers[name]}
             entries = [Entry(Position(number, item.version), item.value) for number, item in found.items() if isinstance(item, Item)]
-            if len(entries) == len(found) and not isinstance(handled, Error) and (not handled or at.version in (0, handled.version)):
+            if len(entries) == len(found):
                 self._entries[name] = entries

@@ -9,19 +9,20 @@ import json
 import math
 import threading
 import time
-from typing import Callable, List, Mapping, Optional, Protocol, Tuple, Union
+from typing import Callable, List, Optional, Protocol, Tuple, Union
 
-from ._encoding import Seconds, T, _bytes, _entry_key, _text
+from ._encoding import Seconds, T
 from ._errors import ConditionFailedError, Error, InvalidRequestError
 from ._follower import Follower, _ROUND_ENTRIES
 from ._functions import _refuse_coroutine
-from ._group import _Group, _GroupClient, _PASSING, _Status
+from ._group import _Definition, _Group, _GroupClient, _PASSING, _Status, _if_same_journal
 from ._group_queue import _Due, _DueJournals, _SHARED, _SHARED_TIME, _SharedRead, _TurnResult
+from ._group_start import _GroupStart
 from ._hook import _within
 from ._journal_errors import JournalChangedError, TrimmedError
 from ._tx import Tx
 from ._txn import Ops
-from ._values import Entry, GroupEntry, JournalProblem, Position, _version
+from ._values import Entry, GroupEntry, JournalProblem, _version
 
 _JOURNAL_TURN = 0.25  # how long a worker stays with one journal while others wait
 _STALL = 30.0  # how long a call of handle may run, or reads may fail, until a worker reports that
@@ -37,7 +38,7 @@ class _TurnWorker(Protocol):
     group: _Group
     due: _DueJournals
     ended: threading.Event
-    from_first_left: bool
+    start: _GroupStart
     timeout: Optional[float]
 
     @property
@@ -52,8 +53,6 @@ class _TurnWorker(Protocol):
 
     def report(self, problem: JournalProblem, once: bool = False) -> None: ...
 
-    def note_folder_gone(self) -> None: ...
-
     def spawn(self, task: Callable[[], None]) -> threading.Thread: ...
 
     def add_turn_threads(self) -> None: ...
@@ -63,10 +62,7 @@ class _JournalTurn:
     """Handles at most one page of a journal. It begins with what the cluster has stored, so a worker remembers no position."""
 
     _status: _Status
-    _at: Position  # what the next entry follows; 0.0 until the first entry that is left is known
-    # Without a position, nothing else would show that the journal was deleted meanwhile. So each write then requires that this key, an
-    # entry or the counter, still has this version.
-    _witness: Tuple[str, int]
+    _definition: _Definition
 
     def __init__(self, worker: _TurnWorker, due: _Due) -> None:
         self._worker, self._due, self._name = worker, due, due.name
@@ -84,26 +80,19 @@ class _JournalTurn:
             if self._name.endswith("/"):
                 return self._rest(*group.examine_folder(self._name))
             status, entries = read.start_of(group, self._name) if read else (None, None)
-            self._status = status = status or group.status(self._name)
-            self._at = status.position or (Position(0, 0) if self._worker.from_first_left and entries is None else Position.START)
-            self._witness = self._key, _version(status.counter)
-            if (low := self._due.low_counter) and status.position and 0 < status.position.version < low.version:
-                status.note_counter(self._name, low.number, True)  # appends may have passed the position since
-            if not status.counter and not status.stored_position:  # its entries are no journal, as in the middle of a delete by prefix
-                return "ignored"
-            if status.problem and status.unstored:
-                return self._fail(status.problem, restarted=status.restarted)
-            if status.problem and status.problem.kind != "failing":  # a stop holds even if the counter reaches the position again
-                return self._rest(status.problem, status.is_journal())
-            if not status.position and not status.folder_stored and not group.check_folder():  # its position may have been deleted too
-                self._worker.note_folder_gone()
-                return "ignored"
+            self._status = status or group.status(self._name)
+            # The definition comes last. If it is active then, a rollback has either finished, or will still replace this position.
+            definition = read.definition if read and status else group.definition()
+            if not definition or not self._worker.start.admits(definition):
+                return "ignored"  # the worker scans when the definition has changed
+            self._definition, status = definition, self._status
+            if result := self._without_entries():
+                return result
             self._worker.due.advanced(self._due, status.handled, status.last)
-            storable, more = status.position is not None and status.last > status.handled, False
+            storable, more = status.last > status.handled, False
             if entries is None:
-                entries, more = self._list()
-            if not entries and self._at.number > status.handled:
-                return self._begin_at_the_end()
+                follower = Follower(self._worker.client, self._key, status.at(), None, self._due.page)
+                entries, more = follower._page(), follower._behind
         except (TrimmedError, JournalChangedError) as e:
             return self._stop(e)
         except InvalidRequestError as e:
@@ -117,11 +106,20 @@ class _JournalTurn:
         self._due.unreadable = math.inf
         return self._handle(entries, more)
 
-    def _list(self) -> Tuple[List[Entry], bool]:
-        """Returns a page of entries, and whether more may follow."""
-        follower = Follower(self._worker.client, self._key, self._at, None, self._due.page)
-        self._at = follower._at() or self._at
-        return follower._page(), follower._behind
+    def _without_entries(self) -> Optional[_TurnResult]:
+        """Ends the turn if the status leaves nothing to handle. A stored "trimmed" does not, because the entry may have been restored."""
+        group, status, problem = self._worker.group, self._status, self._status.problem
+        if not status.counter and (not status.stored_position or status.old and not status.handled):  # its entries are no journal
+            return "ignored"
+        if problem and problem.kind == "invalid":
+            return self._rest(problem, status.is_journal())
+        if status.old:  # a worker of 0.9.0 has begun this journal during the adoption
+            with contextlib.suppress(ConditionFailedError):
+                group.place(self._worker.client.txn(), status, *group.converted([status])).commit()
+            return "more"
+        if problem and problem.kind == "changed":
+            return self._fail(problem) if status.unstored else self._rest(problem, True)
+        return None
 
     def _rest(self, problem: Optional[JournalProblem], needs_operator: bool) -> _TurnResult:
         """Reports a journal or folder in which there is nothing to do for a worker."""
@@ -131,19 +129,11 @@ class _JournalTurn:
             self._worker.wake(self._name + "/", 0)
         return "stopped" if needs_operator else "ignored"
 
-    def _begin_at_the_end(self) -> _TurnResult:
-        """Stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed."""
-        with contextlib.suppress(ConditionFailedError):
-            self._if_unmoved(self._worker.client.txn()).put(self._position_key, f"{self._status.last}.0").commit()
-        return "more"
-
     def _handle(self, entries: List[Entry], more: bool) -> _TurnResult:
         """Commits entries. It sizes the next page by this one, so that a slow handle does not read the same entries again and again."""
         worker, due, began, handled = self._worker, self._due, time.monotonic(), 0
         if self._status.stored_problem:
             due.share = 1
-        if entries:
-            self._take_witness(entries[-1].position)  # the first ones may be about to expire
         try:
             while handled < len(entries) and not worker.ended.is_set():
                 try:
@@ -157,7 +147,7 @@ class _JournalTurn:
                     due.share = 1
                     continue  # the turn must not end here, or each turn could end before a single entry is tried
                 handled += self._tried
-                worker.due.advanced(due, self._at.number, self._status.last)
+                worker.due.advanced(due, self._status.handled, self._status.last)
                 must_yield = due.resumed or time.monotonic() >= began + _JOURNAL_TURN and worker.due.any_due()
                 if handled < len(entries) and (must_yield or not worker.owns(self._name)):
                     return "more"
@@ -177,14 +167,13 @@ class _JournalTurn:
                 raise TimeoutError("the worker has given up this call")
             tx._deadline = math.inf  # each request has its own time limit, however long handle takes
             self._call_first(tx, entries[: max(self._tried // 2, 1)] if runs > 1 else entries)  # a shorter run meets fewer writes
-            if any(op.key == _bytes(self._position_key, "key") for op in tx._then):
-                raise ValueError(f"handle writes {self._position_key!r:.80}, which is the group's position: give the positions a folder of their own")
+            self._worker.start.check_writes(self._definition, tx._then)
             if self._status.stored_problem:
                 tx.delete(self._problem_key)
-            return self._if_unmoved(tx).put(self._position_key, str(entries[self._tried - 1].position))
+            return self._put_position(self._if_unmoved(tx), entries[self._tried - 1].number)
 
         result = _within(None, lambda: self._worker.client.run_transaction(transaction, timeout=self._worker.timeout))._result
-        self._at = entries[self._tried - 1].position
+        self._status.handled = entries[self._tried - 1].number
         self._status.stored_position = result.get(-1) if result else None
         self._status.stored_problem = None
         due.failing = False
@@ -221,23 +210,22 @@ class _JournalTurn:
             raise TimeoutError(f"handle has run for {took:.1f} s, but consume has timeout={limit:g}")
         return result
 
-    def _take_witness(self, entry: Position) -> None:
-        self._witness = _text(_entry_key(_bytes(self._key, "key"), entry.number)), entry.version
-
-    def _conditions(self) -> List[Tuple[str, int]]:
-        """The keys and versions that every write requires. The text of a position would not do: it can recur after a delete or a restore."""
-        position = self._status.stored_position
-        return [(self._position_key, position.version)] if position else [(self._position_key, 0), self._witness]
+    def _put_position(self, txn: Ops, number: int) -> Ops:
+        return self._worker.group.put_position(txn, self._name, f"{number}@{self._status.id}")
 
     def _if_unmoved(self, txn: Ops) -> Ops:
-        for key, version in self._conditions():
-            txn.if_version(key, version)
-        return txn
+        """Adds what every write requires. The text of a position would not do, because a rollback may write the same one again.
+
+        Without a position, only the id shows that the journal was not handled and deleted meanwhile.
+        """
+        status = self._status
+        txn.if_version(self._position_key, _version(status.stored_position))
+        return _if_same_journal(txn, status.counter) if status.counter and not status.stored_position else txn
 
     def _has_moved(self, error: Exception) -> bool:
-        """Whether a write has failed because another worker or an operator has moved the position, or has deleted the journal."""
+        """Whether a write has failed because another worker or an operator has moved the position."""
         failed = error.failed if isinstance(error, ConditionFailedError) else ()
-        return any(f.section == "if" and f.key == key and f.version != version for f in failed for key, version in self._conditions())
+        return any(f.section == "if" and f.key == self._position_key and f.version != _version(self._status.stored_position) for f in failed)
 
     # Problems
 
@@ -245,13 +233,12 @@ class _JournalTurn:
         return JournalProblem(self._name, kind, reason.partition("\n")[0][:1024], error)
 
     def _stop(self, error: Union[TrimmedError, JournalChangedError]) -> _TurnResult:
-        if isinstance(error, JournalChangedError):
-            return self._fail(self._problem("changed", error._reason, error), restarted=error._restarted)
-        if error._left:  # appends would change the counter faster than a problem can be stored
-            self._take_witness(error._left)
-        return self._fail(self._problem("trimmed", error._reason, error))
+        kind, stored = "trimmed" if isinstance(error, TrimmedError) else "changed", self._status.problem
+        if stored and stored.kind == kind:
+            return self._rest(stored, True)
+        return self._fail(self._problem(kind, error._reason, error))
 
-    def _fail(self, problem: JournalProblem, **details: int) -> _TurnResult:
+    def _fail(self, problem: JournalProblem) -> _TurnResult:
         """Stores and reports why the journal does not advance.
 
         Nothing is wrong if the position has moved meanwhile: an entry may be trimmed as soon as another worker has handled it.
@@ -259,7 +246,7 @@ class _JournalTurn:
         if self._worker.ended.is_set():
             return "failed"
         try:
-            self._store(problem, details)
+            self._store(problem, 0)
         except ConditionFailedError:
             return "more"
         except Error:  # the next turn stores it
@@ -274,17 +261,15 @@ class _JournalTurn:
         self._worker.report(problem)
         return "failed"
 
-    def _store(self, problem: JournalProblem, details: Mapping[str, int]) -> None:
-        """Writes a problem together with its position. It replaces no problem that this turn has not seen."""
+    def _store(self, problem: JournalProblem, entry: int) -> None:
+        """Writes a problem, and the position that it belongs to if there is none. It replaces no problem that this turn has not seen."""
         status = self._status
         txn = self._if_unmoved(self._worker.client.txn()).if_version(self._problem_key, _version(status.stored_problem))
         position = status.stored_position
-        if position and position.value == b"0.0":
-            position = None
-        if not position:  # from now on, the failed entry must not be trimmed in silence
-            txn.put(self._position_key, str(self._at))
-        fields = {"kind": problem.kind, "position": position.text if position else str(self._at), "reason": problem.reason}
-        text = json.dumps({**fields, **{name: value for name, value in details.items() if value}})
+        if not position:
+            self._put_position(txn, 0)
+        fields = {"kind": problem.kind, "position": position.text if position else f"0@{status.id}", "reason": problem.reason}
+        text = json.dumps({**fields, "entry": entry} if entry else fields)
         result = txn.put(self._problem_key, text, content_type="application/json").commit()
         status.stored_position = position or result.get(0)
         status.stored_problem = result.get(-1)
@@ -297,7 +282,7 @@ class _JournalTurn:
     def _report_slow_call(self, number: int, began: float) -> None:
         """Stores and reports a problem after each _STALL, until the call has returned.
 
-        If the position has moved, the call cannot commit any more, and its journal goes on without it.
+        If the position has moved or the journal is gone, the call cannot commit any more, and its journal goes on without it.
         """
         worker, queue = self._worker, self._worker.due
         woken = queue.mark_slow(self._due)
@@ -310,9 +295,9 @@ class _JournalTurn:
             problem = self._problem("failing", reason, None)
             try:
                 if not self._abandoned:
-                    self._store(problem, {"entry": number if number > self._at.number + 1 else 0})
+                    self._store(problem, number if number > self._status.handled + 1 else 0)
             except Error as e:
-                if self._has_moved(e):
+                if isinstance(e, ConditionFailedError) and any(failure.key != self._problem_key for failure in e.failed):
                     self._abandoned = True
                     queue.abandon(self._due)
             if not self._abandoned:

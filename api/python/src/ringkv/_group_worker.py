@@ -5,8 +5,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import hashlib
-import heapq
-import itertools
 import json
 import logging
 import math
@@ -14,26 +12,29 @@ import random
 import re
 import threading
 import time
+import urllib.parse
 import uuid
-from typing import Any, Callable, Dict, Iterator, List, Optional, Protocol, Set, Tuple
+from typing import Any, Callable, Dict, Iterable, Iterator, List, Optional, Protocol, Set, Tuple, Union
 
 from ._deadlines import _GLANCE, _Interruption, _PARTING, _SILENCE, _interruption
-from ._encoding import Data, Seconds, _HOLDER, _bytes, _entry_number, _full, _has_tag, _integers, _path, _quoted, _seconds, _text, _ttl
+from ._encoding import Data, Seconds, _HOLDER, _bytes, _entry_number, _full, _has_tag, _integers, _path, _quoted, _seconds, _ttl
 from ._errors import Error, InvalidRequestError, UnavailableError
 from ._follower import _POLL
 from ._functions import _refuse_coroutine, _require_plain
-from ._group import _FOLDER, _Group, _LIVE, _PASSING, _RESUMED, _WORKERS, _folder
+from ._group import _GROUPS, _Group, _LIVE, _PASSING, _RESUMED, _Row, _WORKERS, _folder, _journal_id
 from ._group_queue import _CURRENT, _DueJournals, _MOST_SHARING, _PHASES, _SCANNING, _ScanRequest, _TurnResult
+from ._group_start import _GroupStart
 from ._group_turn import _JournalTurn, _STALL, _TurnClient
 from ._hook import _background, _within
 from ._request import _Request
 from ._tx import Tx
-from ._values import Event, GroupEntry, Item, JournalProblem, Position
+from ._values import Event, GroupEntry, JournalProblem
 from ._watch import Watch, _INITIAL
 
 _SCAN = 600.0  # the longest time for which a worker of a consumer group relies on its watch
 _SPARE = 64  # turns with such a call that do not count towards the default concurrency
-_REPORT = 3.0  # the longest time between two reports of a monitored group
+_REPORT = 3.0  # the longest time between two reports of a group, and between two reads of its definition
+_MAX_LAG = 300.0  # the default, unless a takeover may take longer
 
 
 def _score(worker: str, name: str) -> bytes:
@@ -60,8 +61,6 @@ class _WorkerClient(_TurnClient, Protocol):
 
     def watch(self, prefix: Data, *, initial: bool) -> Watch: ...
 
-    def _group_target(self, positions: str) -> str: ...
-
 
 class _Worker:
     """One call of Client.consume. Its correctness rests on counters and positions alone.
@@ -72,8 +71,8 @@ class _Worker:
 
     def __init__(
         self, client: _WorkerClient, journals: str, positions: str, handle: Callable[[Tx, GroupEntry], object],
-        on_problem: Optional[Callable[[JournalProblem], object]], from_first_left: bool, concurrency: Optional[int], takeover: Seconds,
-        timeout: Optional[Seconds], max_lag: Optional[Seconds],
+        on_problem: Optional[Callable[[JournalProblem], object]], effects: Union[Data, Iterable[Data], None], from_first_left: bool,
+        from_now: bool, concurrency: Optional[int], takeover: Seconds, timeout: Optional[Seconds], max_lag: Optional[Seconds],
     ) -> None:
         self.journals, self.positions = _folder("journals", journals), _folder("positions", positions)
         self.op = _quoted("consume", journals)
@@ -90,16 +89,17 @@ class _Worker:
             raise InvalidRequestError(f"{self.op}: max_lag must be from takeover, which is {_seconds(takeover):g} s, to ten years")
         self.due = _DueJournals(8, _SPARE) if concurrency is None else _DueJournals(concurrency, 0)
         self._ttl = _seconds(takeover) * 2 / 3  # a third is left for the expiry and the scans
-        self.client, self.handle, self.from_first_left = client, handle, from_first_left
+        self.client, self.handle = client, handle
         self.timeout = None if timeout is None else _seconds(timeout)
         self.group = _Group(client, self.journals, self.positions)
+        self.start = _GroupStart(self.group, effects, from_first_left, from_now)
         self.ended = threading.Event()
         self._id = uuid.uuid4().hex
-        self._max_lag = _seconds(max_lag or 0)
+        self._max_lag = max(_MAX_LAG, _seconds(takeover)) if max_lag is None else _seconds(max_lag)
         self._interruption: Optional[_Interruption] = None  # All its threads obey that of the thread which calls run.
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
-        self._folder_gone = threading.Event()
+        self._version = 0  # of the definition, as it was last read
         self._scan_advanced = 0.0  # when the scan that runs has begun, has found a name, or was reported as failing
         self._watches: Dict[str, Watch] = {}  # by prefix, those that run
         self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
@@ -112,13 +112,13 @@ class _Worker:
         self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
         self._view = ""  # names the members; workers agree on it if they divide the journals alike
         self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
-        self._without_folder = math.inf  # since when a journal waits for _FOLDER
+        self._inactive = math.inf  # since when the group is not active. That counts as lag, so health warns
 
     def run(self, stop: threading.Event) -> None:
         """Joins the group, starts the threads, and stays a member until it must stop."""
         self._interruption = _interruption.get()
         ttl = self._ttl
-        interval = min(ttl / 3, _REPORT) if self._max_lag else ttl / 3
+        interval = min(ttl / 3, _REPORT)
         key = _path("/v1/kv/", self.client._prefix, self.positions + _WORKERS + self._id)
 
         def announce(timeout: Optional[float] = None) -> None:
@@ -130,7 +130,8 @@ class _Worker:
         self.client._workers.add(self)
         joined = False
         try:
-            joined = self._check_folder(stop)
+            if self._reach_cluster(stop):
+                joined = self._outlast(lambda: self._settle(stop), stop, scans=True) and not stop.is_set() and not self.ended.is_set()
             if joined and self._outlast(announce, stop):
                 self._start_threads(interval)
                 self._stay_member(lambda: announce(max(ttl, _SILENCE)), _Pacer(interval), stop)
@@ -143,11 +144,12 @@ class _Worker:
         if self._errors:
             raise self._errors[0]
 
-    def _check_folder(self, stop: threading.Event) -> bool:
-        """Raises if the group consumes another folder. Its first request is retried only after a 429, so a wrong address fails."""
+    def _reach_cluster(self, stop: threading.Event) -> bool:
+        """Sends a first request. That is retried only after a 429, so a wrong address fails."""
         while True:
             try:
-                return self.group.check_folder() or self._outlast(self.group.claim_folder, stop, scans=True)
+                self.group.definition()
+                return True
             except UnavailableError as e:
                 if e.code != "too_many_requests":
                     raise
@@ -174,12 +176,11 @@ class _Worker:
         return False
 
     def _start_threads(self, interval: float) -> None:
-        if self._max_lag:
-            self._send_report(self._figures())  # the first entry may kill the program. This report lowers no figure
-            self._repeat(functools.partial(self._report_for_group, _Pacer(interval)))
+        self._send_report(self._figures())  # the first entry may kill the program. This report lowers no figure
+        self._repeat(functools.partial(self._report_for_group, _Pacer(interval)))
         for loop in (self._watch_group, self._watch_journals, self._scan_when_due, self._recheck_stopped, self._time_calls):
             self._repeat(loop)
-        self._repeat(self._scan_when_folder_returns)
+        self._repeat(self._follow_definition)
         self.add_turn_threads()
 
     def add_turn_threads(self) -> None:
@@ -218,7 +219,6 @@ class _Worker:
         self.client._workers.discard(self)
         self.due.close()
         self._scan_due.set()
-        self._folder_gone.set()
         for watch in list(self._watches.values()):
             watch.close()
         with self._state:
@@ -226,6 +226,26 @@ class _Worker:
         for thread in threads:
             while thread.is_alive() and not ((turn := self._turns[thread]) and turn.give_up(max(_STALL, self.timeout or 0.0))):
                 thread.join(_GLANCE)
+
+    # The definition
+
+    def _settle(self, stop: threading.Event) -> None:
+        """Reads the definition, and completes it. A new active one may follow a rollback, which no watch shows, so it requests a scan."""
+        definition = self.start.settle(lambda: self._rows(stop), lambda: stop.is_set() or self.ended.is_set())
+        if not definition:
+            return
+        with self._state:
+            if definition.active and self._version not in (0, definition.version):
+                self.request_scan(True)
+            self._version = definition.version
+            self._inactive = math.inf if definition.active else min(self._inactive, time.monotonic())
+        if time.monotonic() >= self._inactive + _STALL:
+            reason = f"the group is {definition.members['state']}, so its workers wait. If that command was interrupted, repeat it"
+            self.report(JournalProblem("", "failing", reason), once=True)
+
+    def _follow_definition(self) -> None:
+        if not self.ended.wait(_REPORT if self._inactive == math.inf else 1.0):
+            self._settle(self.ended)
 
     # Members
 
@@ -319,7 +339,7 @@ class _Worker:
         with self._state:
             view, phase = self._phase()
             oldest, failing, stopped = self.due.figures()
-            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._without_folder), 0.0)
+            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._inactive), 0.0)
         counts = {"lag_ms": int(1000 * lag), "max_lag_ms": int(1000 * self._max_lag), "workers": 1, "failing": failing, "stopped": stopped}
         return {**counts, "view": view, "phase": phase}
 
@@ -329,7 +349,7 @@ class _Worker:
         return max([phase, *others], key=_PHASES.index)
 
     def _report_for_group(self, pacer: _Pacer) -> None:
-        """Reports if that is due, and if this worker has the lowest id among those with a max_lag."""
+        """Reports if that is due, and if this worker has the lowest id among those that report."""
         self.ended.wait(_GLANCE)
         view, phase = self._phase()
         reports = not any(other.get("max_lag_ms") and name < self._id for name, other in (self._others or {}).items())
@@ -348,8 +368,9 @@ class _Worker:
     def _send_report(self, figures: Dict[str, Any]) -> None:
         """A failure ends no worker: health notices that the reports are missing."""
         body = json.dumps({name: value for name, value in figures.items() if name != "view" and value != _CURRENT}).encode()
+        query = urllib.parse.urlencode({"positions": _full(self.client._prefix, self.positions)})
         try:
-            self.client._send(_Request(self.op, "PUT", self.client._group_target(self.positions), body, write=True), _REPORT)
+            self.client._send(_Request(self.op, "PUT", f"{_GROUPS}?{query}", body, write=True), _REPORT)
         except Error as e:
             if not isinstance(e, _PASSING) and not self._refused:
                 self._refused = True
@@ -374,8 +395,7 @@ class _Worker:
         journal = _bytes(self.journals + name, "key")
         if not below:
             is_number = event.value and re.fullmatch(rb"[0-9]{1,19}", event.value)
-            if not is_number or not self.due.add_counter(name, Position(int(event.value or 0), event.version)):
-                self.wake(name, 0)  # the turn reports a counter that is gone or no number
+            self.wake(name, int(event.value or 0) if is_number else 0)  # the turn reports a counter that is gone or no number
         elif event.kind != "put":  # a trim matters only to a journal that is due anyway
             return
         elif name and (number := _entry_number(journal, _bytes(event.key, "key"))) and _has_tag(self.client._prefix + journal):
@@ -390,7 +410,7 @@ class _Worker:
             self.request_scan(False)
 
     def _recheck_stopped(self) -> None:
-        """Notices repairs that no watch shows, such as the delete of a position."""
+        """Notices repairs that no watch shows, such as that of a damaged position."""
         self.ended.wait(_POLL)
         stopped = list(self.due.stopped)
         for name in random.sample(stopped, min(len(stopped), _MOST_SHARING)):
@@ -422,74 +442,27 @@ class _Worker:
         """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
         with self._reporting:
             self._reported.clear()
-        self.group.check_folder()
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        for name, counter, position, problem in self._listings():
+        for name, counter, position, problem in self._rows(self.ended):
             if self.ended.is_set():
                 return
             journals = [earlier for earlier in journals if name.startswith(earlier)]
             if name.endswith("/"):
                 due = counter is not None and name[:-1] not in journals
-            elif counter or _has_tag(_full(self.client._prefix, self.journals + name)):
+            elif counter or self.group.may_be_journal(name):
                 journals.append(name)
-                # An append gives the counter and its entry one version, so another version may be that of a replaced entry.
-                ends = (b"%s.%d" % (counter.value, counter.version), counter.value + b".0") if counter else ()
-                # The key of a problem may hold a mark without a kind, which 0.8.0 has stored.
-                due = bool(problem and b'"kind"' in problem.value) or not (position and position.value in ends)
+                end = counter and counter.value + b"@" + (_journal_id(counter) or "0").encode()
+                due = problem is not None or not position or position.value != end
             else:  # another key of the group
                 continue
             if due and self.owns(name):
                 self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
 
-    def note_folder_gone(self) -> None:
-        """Says that a journal without a position waits for _FOLDER. That counts as lag, so health warns."""
-        with self._state:
-            self._without_folder = min(self._without_folder, time.monotonic())
-            self._folder_gone.set()
+    def _rows(self, stop: threading.Event) -> Iterator[_Row]:
+        def advanced() -> None:
+            self._scan_advanced = time.monotonic()
 
-    def _scan_when_folder_returns(self) -> None:
-        """Requests the scan that finds the journals that have waited for _FOLDER."""
-        self._folder_gone.wait()
-        self._await_folder()
-        with self._state:
-            self._folder_gone.clear()
-            self._without_folder = math.inf
-            self.request_scan(False)
-
-    def _await_folder(self) -> None:
-        """Waits while _FOLDER is gone, and reports that."""
-        reported = -math.inf
-        while not self.ended.is_set() and not self.group.check_folder():
-            if time.monotonic() >= reported + _STALL:
-                reported = time.monotonic()
-                reason = (
-                    f"the key {self.positions + _FOLDER!r} is gone, and positions may have been deleted with it, so journals without a "
-                    'position wait. If that was a mistake, stop the workers, and follow docs/roll-back-a-group.md. The '
-                    "group repeats effects if a worker starts before then, or if you restore the positions without rolling the effects back"
-                )
-                self.report(JournalProblem("", "failing", reason))
-            self.ended.wait(1.0)
-
-    def _listings(self) -> Iterator[Tuple[str, Optional[Item], Optional[Item], Optional[Item]]]:
-        """Yields the names directly below the journals, the positions and the problems in their order, each with its item in all three."""
-
-        def names(folder: str) -> Iterator[Tuple[bytes, str, Item]]:
-            last = ""
-            while True:
-                try:
-                    for item in self.client.list(folder, start=last or folder + "\0", delimiter="/"):
-                        if item.key != last:
-                            yield _bytes(item.key[len(folder) :], "key"), folder, item
-                            last, self._scan_advanced = item.key, time.monotonic()
-                    return
-                except _PASSING as e:  # under a token's limit, a scan that began anew might never reach the last journals
-                    if self._pause_scan(e, self.ended):
-                        raise
-
-        folders = self.group.keys("")
-        for name, found in itertools.groupby(heapq.merge(*map(names, folders)), lambda row: row[0]):
-            items = {folder: item for _, folder, item in found}
-            yield _text(name), items.get(folders[0]), items.get(folders[1]), items.get(folders[2])
+        return self.group.rows(lambda error: self._pause_scan(error, stop), advanced)
 
     def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
         """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
@@ -528,6 +501,6 @@ class _Worker:
     def _log(self, problem: JournalProblem) -> None:
         logging.getLogger("ringkv").warning(
             "group %r does not advance in %r (%s): %s%s", self.positions, self.journals + problem.name, problem.kind, problem.reason,
-            '. To continue, run "ringkv journal resume"' if problem.stopped else "",
+            '. To continue, run "ringkv group skip"' if problem.stopped else "",
             exc_info=problem.error if problem.kind == "failing" else None,
         )

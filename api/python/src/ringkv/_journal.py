@@ -11,6 +11,14 @@ from ._errors import InvalidRequestError
 from ._protocols import _Reader
 from ._values import Entry, Item, Position
 
+# The content types of protected keys, as in internal/keyformat. The id of its journal follows that of a counter.
+_COUNTER_TYPE = "application/vnd.ringkv.journal;id="
+_POSITION_TYPE, _GROUP_TYPE = "application/vnd.ringkv.position", "application/vnd.ringkv.group"
+
+
+def _is_protected(item: Item) -> bool:
+    return item.content_type in (_POSITION_TYPE, _GROUP_TYPE) or (item.content_type or "").startswith(_COUNTER_TYPE)
+
 
 def _point_in_time(when: Union[datetime, timedelta]) -> datetime:
     if isinstance(when, timedelta) and when > timedelta():
@@ -61,7 +69,7 @@ class _Journal:
         low, high, result = 0, last, last  # the entries up to low are earlier; those above high are not, and the first follows result
         while low < high:
             middle = (low + high) // 2
-            entry = self._first(middle + 1, high)
+            entry = self.first(middle + 1, high)
             if entry is None:
                 high = middle
             elif self._stamp(entry, stamp)[0] < since:
@@ -70,7 +78,7 @@ class _Journal:
                 high, result = middle, entry.number - 1
         return result
 
-    def _first(self, low: int, high: int) -> Optional[Entry]:
+    def first(self, low: int, high: int) -> Optional[Entry]:
         """The first entry whose number lies within these inclusive bounds."""
         start, end = _entry_key(self.key, low), _entry_key(self.key, high + 1)
         while item := next(self._client.list(self.key + b"/", start=start, end=end, limit=1, timeout=self._timeout), None):

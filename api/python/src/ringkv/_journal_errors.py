@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Optional
-
 from ._errors import Error
 from ._values import Position
 
@@ -12,7 +10,6 @@ class TrimmedError(Error):
     """The next entry of a journal was deleted or has expired. To accept the loss, follow after Position(first - 1, 0)."""
 
     first = 0  # the first number that is left; if no entry is left, the number that the next one will get
-    _left: Optional[Position] = None  # of an entry after the gap
 
 
 class JournalChangedError(Error):
@@ -23,4 +20,3 @@ class JournalChangedError(Error):
     """
 
     position: Position  # of the follower
-    _restarted = False  # the counter exists, and is below the position

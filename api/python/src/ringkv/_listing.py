@@ -23,7 +23,7 @@ def _page_items(prefix: bytes, found: List[Dict[str, Any]]) -> Iterator[Item]:
         key, ttl = _short(prefix, fields), fields.get("ttl_ms")
         if key:
             value, version = _from_json(fields, "value") or b"", fields["version"]
-            yield Item(key, value, version, None if ttl is None else ttl / 1000, folded=not version)
+            yield Item(key, value, version, None if ttl is None else ttl / 1000, fields.get("content_type"), folded=not version)
 
 
 class _Listing:

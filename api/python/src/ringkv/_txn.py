@@ -64,6 +64,7 @@ class _Operations:
         self._if: List[Dict[str, Any]] = []
         self._then: List[_Op] = []
         self._else: Optional[List[_Op]] = None
+        self._managed = False  # the operations may change protected keys
 
     def if_version(self: Ops, key: Data, version: int) -> Ops:
         """Requires that the key has this version; 0 means that it is absent."""
@@ -248,6 +249,8 @@ class _Operations:
         body: Dict[str, Any] = {"if": self._if, "then": [o.json(prefix) for o in self._then]}
         if self._else is not None:
             body["else"] = [o.json(prefix) for o in self._else]
+        if self._managed:
+            body["managed"] = True
         headers = {"Content-Type": "application/json"}
         if reservation:
             headers["Ringkv-Reservation"] = reservation

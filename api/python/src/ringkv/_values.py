@@ -20,7 +20,7 @@ class Item:
     value: bytes  # b"" in a listing of keys only
     version: int  # it grows with every change of the key
     ttl: Optional[float] = None  # seconds until the key expires, if it does, and if it was read by get, list or query
-    content_type: Optional[str] = None  # only from get
+    content_type: Optional[str] = None  # from get; from list only if the key is protected, as the counter of a journal is
     content_encoding: Optional[str] = None  # only from get: such as "gzip", if its writer has said so; value is not decoded
     folded: bool = False  # only from list with a delimiter: it stands for all keys that begin with key, and has no value or version
 
@@ -170,8 +170,20 @@ class JournalProblem:
 
     @property
     def stopped(self) -> bool:
-        """Whether the journal waits for "ringkv journal resume"."""
+        """Whether the journal waits for "ringkv group skip", or for a restore of its missing entries."""
         return self.kind in ("trimmed", "changed")
+
+
+@dataclass(frozen=True)
+class ConsumerGroup:
+    """The definition of a consumer group. Its names are full ones, even if the client has a prefix."""
+
+    positions: str
+    journals: str
+    effects: Optional[Sequence[str]] = field(hash=False)  # None if they are unknown, and empty if the handler writes nothing
+    id: str  # "" for a group of 0.9.0 that no newer worker has adopted
+    state: str  # "starting", "active", "rolling_back" or "deleting"
+    version: int  # of the key with the definition
 
 
 @dataclass(frozen=True)
@@ -180,7 +192,7 @@ class TrimResult:
 
     deleted: int  # the number of entries; with dry_run, those that would be deleted
     before: int  # the entries from this number on were kept
-    held_by: Optional[str]  # the element of positions that has lowered before, if one has
+    held_by: Optional[str]  # the positions of the group that has lowered before, if one has
     future_stamp: Optional[datetime] = None  # that of entry before, if it lies in the future: only a trim with before passes that entry
 
 
@@ -190,8 +202,8 @@ class DeleteJournalResult:
 
     deleted: bool  # the counter, the entries and the positions are gone; with dry_run, they would be
     entries: int  # how many were deleted
-    held_by: Optional[str] = None  # the element of positions that has not handled the last entry
-    active: bool = False  # an entry is not old enough, or the journal or a position has changed meanwhile
+    held_by: Optional[str] = None  # the positions of a group that has not handled the last entry
+    active: bool = False  # an entry is not old enough, or the journal or a group has changed meanwhile
     future_entry: int = 0  # with active: an entry whose stamp lies in the future, or 0
     future_stamp: Optional[datetime] = None  # its stamp
 
