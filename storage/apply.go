@@ -27,8 +27,8 @@ func (p *Partition) put(b engine.Batch, c *command.Command) (command.Result, err
 	if !c.Cond.Holds(old.Version) {
 		return command.Result{Status: command.StatusConditionFailed, Version: old.Version}, nil
 	}
-	if res, refused := refusedPlain(c, old.Protection); refused {
-		return res, nil
+	if failure := c.Refusal(old.Protection); failure != 0 {
+		return command.Result{Status: command.StatusProtected, Version: command.Version(failure)}, nil
 	}
 	p.meta.Revision++
 	rec := layout.Item{
@@ -76,8 +76,8 @@ func (p *Partition) delete(b engine.Batch, c *command.Command) (command.Result, 
 	if !old.Exists() {
 		return command.Result{Status: command.StatusAbsent}, nil
 	}
-	if res, refused := refusedPlain(c, old.Protection); refused {
-		return res, nil
+	if failure := c.Refusal(old.Protection); failure != 0 {
+		return command.Result{Status: command.StatusProtected, Version: command.Version(failure)}, nil
 	}
 	if err := p.remove(b, c.Key, &old); err != nil {
 		return command.Result{}, err

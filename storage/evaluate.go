@@ -240,7 +240,7 @@ func (e *evaluation) evalOp(ws *pendingWrites, op *command.TxnOp, res *command.O
 		return f, w.old.Version, nil
 	}
 	f, err = e.execute(w, op, res)
-	if op.Managed && w.written && w.protection() != 0 {
+	if op.Managed && op.Kind.Traits().Stores != command.NoValue && w.protection() != 0 {
 		w.keepForEver()
 	}
 	return f, w.old.Version, err

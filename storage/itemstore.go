@@ -90,9 +90,13 @@ func (p *Partition) lookup(r engine.Reader, key []byte) (layout.Item, error) {
 
 // lookupHead is lookup for writes that need neither the value nor the content type of the old item. They may be missing.
 func (p *Partition) lookupHead(r engine.Reader, key []byte) (layout.Item, error) {
+	p.buf.key = layout.AppendItemKey(p.buf.key[:0], p.id, key)
+	return readHead(r, p.buf.key)
+}
+
+func readHead(r engine.Reader, dataKey []byte) (layout.Item, error) {
 	if heads, ok := r.(engine.HeadReader); ok {
-		p.buf.key = layout.AppendItemKey(p.buf.key[:0], p.id, key)
-		head, omitted, err := heads.GetHead(p.buf.key)
+		head, omitted, err := heads.GetHead(dataKey)
 		if errors.Is(err, engine.ErrNotFound) {
 			return layout.Item{}, nil
 		}
@@ -103,7 +107,7 @@ func (p *Partition) lookupHead(r engine.Reader, key []byte) (layout.Item, error)
 			return rec, nil
 		}
 	}
-	return p.lookup(r, key)
+	return readItem(r, dataKey)
 }
 
 func readItem(r engine.Reader, dataKey []byte) (layout.Item, error) {
@@ -140,8 +144,8 @@ func (p *Partition) deleteItem(b engine.Batch, key []byte, rec *layout.Item) err
 
 // VerifyKey reads what a write of a key reads. It returns ErrCorrupt if that is damaged.
 func VerifyKey(r engine.Reader, id ring.PartitionID, key []byte) (err error) {
-	if heads, ok := r.(engine.HeadReader); ok {
-		_, _, err = heads.GetHead(layout.AppendItemKey(nil, id, key))
+	if _, ok := r.(engine.HeadReader); ok {
+		_, err = readHead(r, layout.AppendItemKey(nil, id, key))
 	} else {
 		_, err = Get(r, id, key)
 	}

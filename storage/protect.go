@@ -1,7 +1,10 @@
 package storage
 
 import (
+	"strconv"
+
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -19,31 +22,14 @@ func (p *Partition) noteLevel(c *command.Command) {
 	}
 }
 
-// refusal returns how an ordinary write fails, or 0. present is the protection of its key, and contentType is what it would store.
-func refusal(present command.OpFailure, contentType []byte) command.OpFailure {
-	if present == 0 && command.ProtectionOf(contentType) != 0 {
-		return command.OpProtectedType
-	}
-	return present
-}
-
-// refusedPlain returns the result of a put or a delete that is refused.
-func refusedPlain(c *command.Command, present command.OpFailure) (command.Result, bool) {
-	failure := refusal(present, []byte(c.ContentType))
-	if c.Level < feature.ProtectedKeys || failure == 0 {
-		return command.Result{}, false
-	}
-	return command.Result{Status: command.StatusProtected, Version: command.Version(failure)}, true
-}
-
-// refusedOp is refusal for an operation of a transaction, other than an append. Even a managed one gives a protected key no TTL.
+// refusedOp is command.Refusal for an operation of a transaction, other than an append. Even a managed one gives a protected key no TTL.
 func (e *evaluation) refusedOp(op *command.TxnOp, present command.OpFailure) command.OpFailure {
 	lifted := op.Managed && (op.Kind != command.OpTouch || op.TTL == 0)
 	writes := op.Kind.Exclusive() && op.Kind != command.OpStat
 	if !e.prepare.Protects || !writes || lifted {
 		return 0
 	}
-	return refusal(present, op.ContentType)
+	return command.Refusal(present, op.ContentType)
 }
 
 // protection is layout.Item.Protection after the earlier operations of the branch.
@@ -98,7 +84,7 @@ func (w *pendingWrite) mark(journal uint64, existed bool) {
 		journal = 0
 	}
 	if command.ProtectionOf(w.contentType) == 0 {
-		w.contentType = command.AppendCounterType(nil, journal)
+		w.contentType = []byte(keyformat.JournalID(strconv.FormatUint(journal, 16)).CounterType())
 	}
 	w.keepForEver()
 }

@@ -70,6 +70,7 @@ func txnCommands() []command.Command {
 		cmd(command.KindSingle, command.Txn{Prepare: &last}),
 		cmd(command.KindSingle, command.Txn{Prepare: ranges}),
 		cmd(command.KindSingle, command.Txn{Prepare: ledgerPrepare()}),
+		cmd(command.KindSingle, command.Txn{Prepare: protectedPrepare()}),
 		cmd(command.KindRefuse, command.Txn{}),
 		cmd(command.KindDecide, command.Txn{Decision: command.DecideElse}),
 		cmd(command.KindPropose, command.Txn{Ballot: ballot, Decision: command.DecideAbort}),
@@ -119,6 +120,7 @@ func txnReplies() []command.TxnReply {
 		{Kind: command.ReplyAlarm, Alarm: "I2"},
 		{Kind: command.ReplyAbsent},
 		{Kind: command.ReplyYes, Vote: ledgerVote()},
+		{Kind: command.ReplyYes, Vote: &command.Vote{Then: command.BranchVote{Failed: &command.FailedOp{Key: []byte("{a}"), Failure: command.OpNoJournal}}}},
 		{Kind: command.ReplyYes, Vote: &command.Vote{Then: command.BranchVote{Failed: &command.FailedOp{Key: []byte("{a}"), Failure: command.OpTooMany}}}},
 	}
 }

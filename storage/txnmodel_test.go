@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
@@ -22,6 +23,9 @@ type participant struct {
 	fresh   bool           // the last command was judged, not answered from the record
 	ordered uint64         // counts what became YES
 	stamp   command.Millis // of the last command
+
+	lastUnprotected *command.Version   // nil below feature.ProtectedKeys
+	isJournal       map[judgement]bool // what the vote on an append has found of an unmarked counter
 }
 
 type modelTxn struct {
@@ -57,6 +61,7 @@ func newParticipant(id ring.PartitionID) *participant {
 	return &participant{
 		model: newModel(), id: id, txns: map[command.TxnID]*modelTxn{}, marks: map[command.TxnID]uint64{},
 		closed: map[ring.NodeID]uint32{}, forgot: map[ring.NodeID]uint32{}, tokens: map[[16]byte]*modelToken{},
+		isJournal: map[judgement]bool{},
 	}
 }
 
@@ -66,6 +71,7 @@ func run(t command.TxnID) command.TxnID {
 
 // step applies a command. A reply that names a holder may name any.
 func (m *participant) step(c *command.Command) command.Result {
+	m.noteLevel(c)
 	if c.Txn == nil {
 		return m.plain(c)
 	}
@@ -100,6 +106,10 @@ func (m *participant) plain(c *command.Command) command.Result {
 	if len(m.holders(command.ItemSpace, string(c.Key), true, command.TxnID{})) > 0 {
 		m.clock = max(m.clock, c.Clock)
 		return command.Result{Status: command.StatusBlocked, Txn: &command.TxnReply{Kind: command.ReplyBlocked}}
+	}
+	if failure := refusalOf(m.current(new(modelBranch), c.Key), c.ContentType); failure != 0 && c.Level >= feature.ProtectedKeys {
+		m.clock = max(m.clock, c.Clock)
+		return command.Result{Status: command.StatusProtected, Version: command.Version(failure)}
 	}
 	return m.apply(c)
 }

@@ -1,6 +1,7 @@
 package storage_test
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -10,6 +11,7 @@ import (
 
 // modelBranch is the effect of a branch on the keys that it uses.
 type modelBranch struct {
+	part  *command.Prepare
 	items map[string]*storage.Item // nil: absent
 	ttls  map[string]command.TxnOp // the operation that has given a key its TTL, or none
 
@@ -50,35 +52,44 @@ func (m *participant) evaluate(p *command.Prepare, version command.Version) (v *
 			command.TestVersionIn:    exists && slices.Contains(c.OneOf, it.Version),
 			command.TestVersionNotIn: !exists || !slices.Contains(c.OneOf, it.Version),
 		}[c.Test]
-		if c.Test >= command.TestBounds {
+		if c.Test == command.TestContentType {
+			holds = exists && cmp.Or(it.ContentType, "application/octet-stream") == string(c.Value)
+		} else if c.Test >= command.TestBounds {
 			holds = contentsHold(c, it, exists)
 		}
 		v.If = append(v.If, command.ConditionResult{Index: c.Index, Holds: holds, Version: it.Version})
 	}
-	then, v.Then = m.execOps(p.Then, version)
-	otherwise, v.Else = m.execOps(p.Else, version)
+	then, v.Then = m.execOps(p, p.Then, version)
+	otherwise, v.Else = m.execOps(p, p.Else, version)
 	return v, then, otherwise
 }
 
-func (m *participant) execOps(ops []command.TxnOp, version command.Version) (*modelBranch, command.BranchVote) {
-	b := &modelBranch{items: map[string]*storage.Item{}, ttls: map[string]command.TxnOp{}}
+func (m *participant) execOps(p *command.Prepare, ops []command.TxnOp, version command.Version) (*modelBranch, command.BranchVote) {
+	b := &modelBranch{part: p, items: map[string]*storage.Item{}, ttls: map[string]command.TxnOp{}}
 	var vote command.BranchVote
 	for _, op := range ops {
 		var res command.OpResult
-		var failure command.OpFailure
-		switch op.Kind {
-		case command.OpList, command.OpDeleteRange:
+		failure := m.refuseOp(op, b)
+		switch {
+		case failure != 0:
+		case op.Kind.OnRange():
 			res = m.execRange(op, b)
-		case command.OpAppend:
+		case op.Kind == command.OpAppend:
 			res, failure = m.execAppend(op, b, version)
-		case command.OpPatch, command.OpAddField:
+		case op.Kind == command.OpPatch, op.Kind == command.OpAddField:
 			res, failure = m.execEdit(op, b, version)
 		default:
 			res, failure = m.execKey(op, b, version)
 		}
 		if failure != 0 {
 			stored := m.items[string(op.Key)]
+			if op.Kind.OnRange() {
+				stored.Version = 0
+			}
 			return b, command.BranchVote{Failed: &command.FailedOp{Index: op.Index, Key: op.Key, Failure: failure, Version: stored.Version}}
+		}
+		if p.Protects && op.Kind != command.OpGet && op.Kind != command.OpStat && !op.Kind.OnRange() {
+			b.keepProtected(op.Key)
 		}
 		res.Index, res.Kind, res.Key = op.Index, op.Kind, op.Key
 		vote.Results = append(vote.Results, res)

@@ -255,9 +255,19 @@ func (m *participant) execAppend(op command.TxnOp, b *modelBranch, version comma
 	if len(value) > int(op.Edit.MaxBytes) {
 		return command.OpResult{}, command.OpTooLarge
 	}
+	var counterType string
+	if b.part.Protects {
+		var failure command.OpFailure
+		if counterType, failure = m.counterType(op, b); failure != 0 {
+			return command.OpResult{}, failure
+		}
+	}
 	res, failure := m.execKey(command.TxnOp{Kind: command.OpAdd, Key: op.Key, By: 1, Min: new(int64(1))}, b, version)
 	if failure != 0 {
 		return res, failure
+	}
+	if b.part.Protects {
+		b.items[string(op.Key)].ContentType = counterType
 	}
 	entry := fmt.Appendf(nil, "%s/%019s", op.Key, res.Value)
 	b.entries = append(b.entries, string(entry))

@@ -182,7 +182,7 @@ func (m *participant) heldLocks(p *command.Prepare, v *command.Vote) map[lockNam
 	for i, ops := range [][]command.TxnOp{p.Then, p.Else} {
 		failed := []*command.FailedOp{v.Then.Failed, v.Else.Failed}[i]
 		for _, op := range ops {
-			if op.Kind.OnRange() && (failed == nil || op.Index < failed.Index) {
+			if op.Kind.OnRange() && (failed == nil || op.Index <= failed.Index) {
 				_, passed := m.walk(op.Key, op.Range, opLimit(op.Range))
 				lockAll(locks, passed, op.Kind == command.OpDeleteRange)
 			}

@@ -32,6 +32,9 @@ type drawer struct {
 	ranges   bool // keys have a tag, and transactions have ranges
 	ledgers  bool // with ranges: transactions append to modelJournal, and edit documents
 	punctual bool // the first command gives all keys punctual TTLs, and each transaction ends with such a put
+
+	protection   bool // with ledgers: keys get protected types
+	untilUpgrade int  // with protection: the number of commands before feature.ProtectedKeys
 }
 
 func newDrawer() *drawer { return &drawer{parts: map[command.TxnID]*command.Prepare{}} }
@@ -74,6 +77,9 @@ func (w *drawer) part(t *rapid.T, id command.TxnID) *command.Prepare {
 		drawLedgerItems(t, p)
 	} else if w.ranges {
 		addRanges(t, p)
+	}
+	if w.protection {
+		w.protectItems(t, p)
 	}
 	w.parts[id] = p
 	return p
@@ -178,6 +184,9 @@ func (w *drawer) command(t *rapid.T) *command.Command {
 		case (p.Protocol == command.OnePhase) != (kind == command.KindSingle):
 			c.Kind = command.KindPrepare + command.KindSingle - kind
 		}
+	}
+	if w.protection {
+		w.protect(t, c)
 	}
 	return c
 }
@@ -356,6 +365,7 @@ func TestTxnDeterminism(t *testing.T) {
 		w := newDrawer()
 		w.ranges = rapid.Bool().Draw(t, "ranges?")
 		w.ledgers = w.ranges && rapid.Bool().Draw(t, "ledgers?")
+		w.protection, w.untilUpgrade = w.ledgers && rapid.Bool().Draw(t, "protection?"), 5
 		var entries [][]byte
 		for range rapid.IntRange(1, 150).Draw(t, "commands") {
 			c := w.command(t)

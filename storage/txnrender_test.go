@@ -90,7 +90,8 @@ func renderBranch(name string, b *command.BranchVote) (out []string) {
 	}
 	if f := b.Failed; f != nil {
 		out = append(out, fmt.Sprintf("%s%d:FAILED %s %s@%d", name, f.Index, [...]string{"", "bound", "overflow",
-			"not-a-number", "absent", "too-many", "exists", "not-json", "too-large"}[f.Failure], f.Key, f.Version))
+			"not-a-number", "absent", "too-many", "exists", "not-json", "too-large", "replaces-array",
+			"counter", "group-key", "protected-type", "no-journal"}[f.Failure], f.Key, f.Version))
 	}
 	return out
 }

@@ -15,6 +15,7 @@ func TestLevelsOfParts(t *testing.T) {
 		command.TestVersion: 0, command.TestExists: 0, command.TestAbsent: 0, command.TestValue: 0, command.TestFencingToken: 0,
 		command.TestVersionIn: 2, command.TestVersionNotIn: 2, command.TestCount: 7,
 		command.TestBounds: 14, command.TestFieldEquals: 14, command.TestFieldExists: 14, command.TestFieldAbsent: 14,
+		command.TestContentType: 18,
 	}
 	kinds := map[command.OpKind]feature.Level{
 		command.OpGet: 0, command.OpPut: 0, command.OpDelete: 0, command.OpAdd: 0, command.OpTouch: 2, command.OpStat: 2,
@@ -27,6 +28,9 @@ func TestLevelsOfParts(t *testing.T) {
 			t.Errorf("condition %d: the test knows it: %v, the decoder: %v", n, known, !known)
 		} else if known && p.Level() != want {
 			t.Errorf("condition %d has level %d, want %d", n, p.Level(), want)
+		}
+		if n >= 64 { // the two highest bits are flags
+			continue
 		}
 		p = command.Prepare{Protocol: command.Auto, Participants: []ring.PartitionID{1, 2}, Then: []command.TxnOp{{Kind: command.OpKind(n), Key: []byte("k"), Range: &command.Range{}, Edit: &command.Edit{}}}}
 		if want, known := kinds[command.OpKind(n)]; known != decodes(&p) {

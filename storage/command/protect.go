@@ -2,7 +2,6 @@ package command
 
 import (
 	"fmt"
-	"strconv"
 
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/keyformat"
@@ -32,9 +31,20 @@ func ProtectionOf(contentType []byte) OpFailure {
 	return OpOnGroupKey
 }
 
-// AppendCounterType appends the content type of the counter of a journal with this Edit.Journal.
-func AppendCounterType(dst []byte, journal uint64) []byte {
-	return strconv.AppendUint(append(dst, keyformat.JournalID("").CounterType()...), journal, 16)
+// Refusal returns how an ordinary write fails, or 0. present is the ProtectionOf its key, and contentType is what it would store.
+func Refusal(present OpFailure, contentType []byte) OpFailure {
+	if present == 0 && keyformat.IsProtected(contentType) {
+		return OpProtectedType
+	}
+	return present
+}
+
+// Refusal is the function Refusal for a put or a delete.
+func (c *Command) Refusal(present OpFailure) OpFailure {
+	if c.Level < feature.ProtectedKeys {
+		return 0
+	}
+	return Refusal(present, []byte(c.ContentType))
 }
 
 // ProtectedError is returned for a write that the rules of protected keys refuse. Nothing was changed.

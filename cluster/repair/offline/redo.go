@@ -12,7 +12,7 @@ import (
 	"github.com/ringkv/ringkv/storage/raftlog"
 )
 
-// plainWrite is the last put or delete of a key without a condition. Unlike that of other entries, its result does not depend on the state.
+// plainWrite is the last put or delete of a key without a condition. Its result does not depend on the state, unless the key is protected.
 type plainWrite struct {
 	index    uint64
 	followed bool // by an entry that may have changed the key
@@ -94,7 +94,7 @@ func (p *patcher) redoWrite(r engine.Reader, c *command.Command, followed bool, 
 	key := layout.AppendItemKey(nil, p.id, c.Key)
 	old := itemAt(r, key)
 	switch {
-	case followed && (old.Exists() || p.sure(key)), old.Version >= version:
+	case followed && (old.Exists() || p.sure(key)), old.Version >= version, c.Refusal(old.Protection) != 0:
 		return nil
 	case c.Kind == command.KindDelete:
 		return p.delete(key)

@@ -111,7 +111,7 @@ func (c *journalClient) legOps(leg *journal.Leg) []command.TxnOp {
 	key := []byte(a.Journal)
 	return append(ops, command.TxnOp{
 		Kind: command.OpAppend, Key: key, Value: leg.Value, Range: command.JournalRange(key),
-		Edit: &command.Edit{MaxBytes: maxEditBytes, Members: []command.EditMember{
+		Edit: &command.Edit{MaxBytes: maxEditBytes, Journal: c.w.rng.Uint64() | 1, Members: []command.EditMember{
 			{Name: []byte(journal.MemberBalance), Key: []byte(a.Balance)},
 			{Name: []byte(journal.MemberRate), Key: []byte(a.Rate)},
 			{Name: []byte(journal.MemberStamp), Value: fmt.Appendf(nil, "%q", time.Unix(0, int64(c.w.now)).UTC().Format(time.RFC3339Nano))},
@@ -163,15 +163,20 @@ func (c *journalClient) transfer(b *book, then func()) {
 	d.send()
 }
 
-// rewind sends a transfer that first takes 1 from the counter of a journal. It must fail, because it would replace the last entry.
+// rewind sends a transfer that first takes 1 from the counter of a journal. It must fail, because it would replace the last entry. Unless
+// it is managed, it must not even get to the append.
 func (c *journalClient) rewind(b *book, then func()) {
 	d, t := c.newTransfer(b)
-	d.req.Then = append([]command.TxnOp{addOf(t.Legs[0].Account.Journal, -1, nil)}, d.req.Then...)
+	back := addOf(t.Legs[0].Account.Journal, -1, nil)
+	back.Managed = c.w.chance(0.7)
+	d.req.Then = append([]command.TxnOp{back}, d.req.Then...)
 	d.then = func() {
 		switch o := d.answer; {
 		case o == nil:
 		case o.Decision == command.DecideThen:
 			c.w.violate("an append has replaced the last entry of %s", t.Legs[0].Account.Journal)
+		case len(o.Failed) > 0 && o.Failed[0].Op == command.OpExists && o.Failed[0].Version != 0 && !back.Managed:
+			c.w.violate("an ordinary add has changed the counter %s", t.Legs[0].Account.Journal)
 		case len(o.Failed) > 0 && o.Failed[0].Op == command.OpExists:
 			c.w.stats.Journals.AppendsRefused++
 		}

@@ -167,6 +167,7 @@ const (
 )
 
 // rewind sends a transfer that first sets the counter of a journal with entries to 0. It must fail, because it would replace entry 1.
+// If the counter is protected, a managed transfer follows that would replace the last entry.
 func (j *journals) rewind(ctx context.Context, c *worker, b *book) {
 	began := j.Now()
 	t := b.Begin(c.rng, began)
@@ -177,11 +178,18 @@ func (j *journals) rewind(ctx context.Context, c *worker, b *book) {
 	}
 	key := t.Legs[leg].Account.Journal
 	_, err := c.Transact(ctx, addLegs(client.NewTxn(AnyProtocol(c.rng)...).IfNumber(key, client.AtLeast(1)).Put(key, []byte("0")), t))
+	if errors.Is(err, client.ErrProtected) {
+		j.Add("puts of a protected counter", 1)
+		_, err = c.Transact(ctx, addLegs(client.NewTxn(append(AnyProtocol(c.rng), client.Managed())...).Add(key, -1), t))
+	}
+	if errors.Is(err, client.ErrNotAJournal) || errors.Is(err, client.ErrUpgradePending) { // the feature level has just risen
+		c = c.exempt()
+	}
 	j.request(c, "append behind the last entry", began, err, "%d of %s", t.ID, b.Prefix)
 	refused, ok := errors.AsType[*client.TxnFailedError](err)
 	switch {
 	case err == nil:
-		j.Fail("an append has replaced the first entry of %s", key)
+		j.Fail("an append has replaced an entry of %s", key)
 	case ok && slices.ContainsFunc(refused.Failed, func(f api.TxnFailure) bool { return f.Code == api.FailedExists }):
 		j.Add("appends whose entry exists", 1)
 	}
