@@ -141,10 +141,14 @@ func (db *DB) Count(ctx context.Context, l Listing) (n int64, err error) {
 	return n, err
 }
 
-// Flush deletes the keys of a listing, one page after the other.
+var errUnchecked = Abort(`FLUSHDB could not check all keys for journals and consumer groups in time: ` +
+	`if the database is large, use SCAN and DEL, or "ringkv delete --prefix"`)
+
+// Flush deletes the keys of a listing, one page after the other. It begins with the keys of protected types, so a refusal comes before
+// any deletion. Below feature.ProtectedKeys the partitions refuse none.
 func (db *DB) Flush(ctx context.Context, l Listing) error {
 	deleted := 0
-	err := db.eachPage(ctx, l, func(keys [][]byte) (int64, error) {
+	deletePage := func(keys [][]byte) (int64, error) {
 		if len(keys) == 0 {
 			return 0, nil
 		}
@@ -158,7 +162,17 @@ func (db *DB) Flush(ctx context.Context, l Listing) error {
 			deleted += len(keys)
 		}
 		return 0, err
-	})
+	}
+	protected := l
+	protected.HasType = keyformat.IsProtected
+	check, cancel := context.WithTimeout(ctx, timeLeft(ctx)/2) // the deletions need the rest
+	defer cancel()
+	err := db.eachPage(check, protected, deletePage)
+	if err == nil {
+		err = db.eachPage(ctx, l, deletePage)
+	} else if check.Err() != nil && IsFailure(err) && !IsUnknown(err) {
+		err = errUnchecked
+	}
 	if err == nil || deleted == 0 {
 		return err
 	}
