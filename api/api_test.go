@@ -104,7 +104,8 @@ func TestCodesKeepTheirMeaning(t *testing.T) {
 		"replicas_refused": 409, "regroup_refused": 409, "give_up_refused": 409, "other_history": 409, "would_repeat": 409,
 		"change_under_way": 409,
 		"node_not_found":   404, "last_node": 409, "name_taken": 409, "forbidden": 403, "unauthorized": 401, "old_builds": 409, "upgrade_pending": 409, "not_empty": 409, "restoring": 503, "cursor_too_old": 410, "too_many_requests": 429,
-		"suspended":     503,
+		"suspended": 503,
+		"protected": 409, "not_a_journal": 409, "restore_incomplete": 409,
 		"wrong_cluster": 421, "not_json": 409, "replaces_array": 409, "unsupported_media_type": 415,
 		"index_not_found": 404, "index_exists": 409, "index_building": 503,
 	}

@@ -32,6 +32,9 @@ const ledgerJSON = `{"if":[{"key":"order/{9}","field":"/status","json":"new"},{"
          {"op":"patch","key":"order/{9}","json":{"status":"paid", "hold":null}},
          {"op":"append","key":"ledger/{7}","json":{"paid":60},"include":{"z":"acct/{7}","a":"x/{7}"},"stamp":"at","ttl":"1h"}]}`
 
+const managedJSON = `{"managed":true,"if":[{"key":"k","content_type":"application/vnd.ringkv.journal;id=0"}],` +
+	`"then":[{"op":"put","key":"k","value":"","ttl":"1s","managed":true}]}`
+
 func TestDecodeTxn(t *testing.T) {
 	k := []byte("k")
 	get := []api.TxnOp{{Kind: api.OpGet, Key: k}}
@@ -45,6 +48,11 @@ func TestDecodeTxn(t *testing.T) {
           {"op":"put","key":"tx/9","value":"paid","ttl":"24h"}, {"op":"get","key":"acct/2"}, {"op":"delete","key":"hold/9"}],
  "else": [{"op":"get","key":"acct/1"}],
  "protocol":"auto", "timeout":"2s"}`, contractTxn()},
+		{"managed", managedJSON, api.Txn{
+			Managed: true,
+			If:      []api.TxnCondition{{Test: api.TestContentType, Key: k, Value: []byte("application/vnd.ringkv.journal;id=0")}},
+			Then:    []api.TxnOp{{Kind: api.OpPut, Key: k, Value: []byte{}, TTL: time.Second, Managed: true}},
+		}},
 		{"least", `{"then":[{"op":"get","key":"k"}]}`, api.Txn{Then: get}},
 		{"any order", `{"then":[{"key":"k","op":"get"}],"protocol":"3pc","if":[]}`, api.Txn{Then: get, Protocol: api.Protocol3PC}},
 		{"empty then", `{"if":[{"exists":true,"key":"k"}],"then":[]}`, api.Txn{If: []api.TxnCondition{{Test: api.TestExists, Key: k}}, Then: []api.TxnOp{}}},
@@ -177,7 +185,7 @@ func TestDecodeTxnRefuses(t *testing.T) {
 		{"condition on nothing", `{"if":[{"exists":true}],"then":[]}`, "/if/0", "must have one of key, key_b64, lock and lock_b64"},
 		{"condition on two", `{"if":[{"key":"a","key_b64":"YQ==","exists":true}],"then":[]}`, "/if/0/key_b64", "is not allowed here"},
 		{"condition on a key and a lock", `{"if":[{"key":"a","lock":"a","token":1}],"then":[]}`, "/if/0/lock", "is not allowed here"},
-		{"no test", `{"if":[{"key":"a"}],"then":[]}`, "/if/0", "must have one of version, exists, value, value_b64, min and max"},
+		{"no test", `{"if":[{"key":"a"}],"then":[]}`, "/if/0", "must have one of version, exists, value, value_b64, content_type, min and max"},
 		{"no condition", `{"if":[{}],"then":[]}`, "/if/0", "must have one of key"},
 		{"two tests", `{"if":[{"key":"a","version":1,"exists":true}],"then":[]}`, "/if/0/exists", "is not allowed here"},
 		{"two values", `{"if":[{"key":"a","value":"","value_b64":""}],"then":[]}`, "/if/0/value_b64", "is not allowed here"},
@@ -203,6 +211,20 @@ func TestDecodeTxnRefuses(t *testing.T) {
 		{"two keys", `{"then":[{"op":"get","key":"a","key_b64":"YQ=="}]}`, "/then/0/key_b64", "is not allowed here"},
 		{"put without a value", `{"then":[{"op":"put","key":"a"}]}`, "/then/0", "must have one of value, value_b64 and json"},
 		{"put with two values", `{"then":[{"op":"put","key":"a","value":"","value_b64":""}]}`, "/then/0/value_b64", "is not allowed here"},
+		{"managed is a number", `{"managed":1,"then":[{"op":"get","key":"a"}]}`, "/managed", "must be true or false"},
+		{"managed delete", `{"then":[{"op":"delete","key":"a","managed":true}]}`, "/then/0/managed", `does not apply to op "delete"`},
+		{"managed append", `{"then":[{"op":"append","key":"a","value":"","managed":true}]}`, "/then/0/managed", `does not apply to op "append"`},
+		{"managed put that expires", `{"then":[{"op":"put","key":"a","value":"","content_type":"application/vnd.ringkv.group","ttl":"1s","managed":true}]}`,
+			"/then/0/ttl", "never expires"},
+		{"put that expires in a managed transaction",
+			`{"then":[{"op":"get","key":"a"}],"else":[{"op":"put","key":"a","value":"","content_type":"application/vnd.ringkv.position","ttl":"1s"}],"managed":true}`,
+			"/else/0/ttl", "never expires"},
+		{"content type that is none", `{"if":[{"key":"a","content_type":""}],"then":[]}`, "/if/0/content_type", "must be a media type"},
+		{"content type and version", `{"if":[{"key":"a","version":1,"content_type":"a/b"}],"then":[]}`, "/if/0/content_type", "version"},
+		{"content type of a lock", `{"if":[{"lock":"a","token":1,"content_type":"a/b"}],"then":[]}`, "/if/0", "apply to keys"},
+		{"content type of a field", `{"if":[{"key":"a","field":"/a","exists":true,"content_type":"a/b"}],"then":[]}`, "/if/0/content_type", "of its own"},
+		{"content type with a bound", `{"if":[{"key":"a","min":1,"content_type":"a/b"}],"then":[]}`, "/if/0/content_type", "of its own"},
+		{"content type of a range", `{"if":[{"prefix":"{a}","count":{"min":1},"content_type":"a/b"}],"then":[]}`, "/if/0/content_type", ""},
 		{"put with two lives", `{"then":[{"op":"put","key":"a","value":"","ttl":"1s","keepttl":true}]}`, "/then/0/keepttl", "combined with ttl"},
 		{"put with by", `{"then":[{"op":"put","key":"a","value":"","by":1}]}`, "/then/0/by", `does not apply to op "put"`},
 		{"get with a value", `{"then":[{"op":"get","key":"a","value":""}]}`, "/then/0/value", `does not apply to op "get"`},
@@ -342,11 +364,13 @@ type laxTxn struct {
 		Field            string
 		JSON             json.RawMessage
 		Min, Max         *int64
+		ContentType      string `json:"content_type"`
 		laxRange
 	}
 	Then, Else []laxOp
 	Protocol   string
 	Timeout    string
+	Managed    bool
 }
 
 type laxOp struct {
@@ -356,6 +380,7 @@ type laxOp struct {
 	ValueB64   []byte `json:"value_b64"`
 	TTL        string
 	KeepTTL    bool
+	Managed    bool
 	By         int64
 	Min, Max   *int64
 
@@ -417,7 +442,7 @@ func either(plain *string, b64 []byte) []byte {
 
 // agrees compares the results of the two decoders for the same text.
 func (lax *laxTxn) agrees(t *api.Txn) error {
-	if len(lax.If) != len(t.If) || (lax.Else == nil) != (t.Else == nil) {
+	if len(lax.If) != len(t.If) || (lax.Else == nil) != (t.Else == nil) || lax.Managed != t.Managed {
 		return errors.New("sections differ")
 	}
 	for i, c := range t.If {
@@ -429,6 +454,9 @@ func (lax *laxTxn) agrees(t *api.Txn) error {
 		value := either(l.Value, l.ValueB64)
 		if c.Test == api.TestJSON {
 			value = l.JSON
+		}
+		if c.Test == api.TestContentType {
+			value = []byte(l.ContentType)
 		}
 		if !reflect.DeepEqual([]any{l.Field, l.Min, l.Max}, []any{c.Field, c.Min, c.Max}) ||
 			!bytes.Equal(key, c.Key) || !bytes.Equal(value, c.Value) || l.Version != uint64(c.Version) ||
@@ -452,7 +480,7 @@ func agree(lax []laxOp, ops []api.TxnOp) error {
 		value, contentType := l.value()
 		same := l.Op == string(o.Kind) && bytes.Equal(l.subject(either(l.Key, l.KeyB64), o.Range), o.Key) &&
 			bytes.Equal(value, o.Value) && contentType == o.ContentType && l.sameEdit(&o) &&
-			l.KeepTTL == o.KeepTTL && l.By == o.By && reflect.DeepEqual(l.Min, o.Min) && reflect.DeepEqual(l.Max, o.Max)
+			l.KeepTTL == o.KeepTTL && l.Managed == o.Managed && l.By == o.By && reflect.DeepEqual(l.Min, o.Min) && reflect.DeepEqual(l.Max, o.Max)
 		if !same || o.TTL < ttl || o.TTL >= ttl+time.Millisecond {
 			return fmt.Errorf("operation %d differs: %+v, %+v", i, lax[i], o)
 		}
@@ -463,7 +491,7 @@ func agree(lax []laxOp, ops []api.TxnOp) error {
 // FuzzDecodeTxn shows that every accepted text means the same for encoding/json, and after encoding and decoding it again.
 func FuzzDecodeTxn(f *testing.F) {
 	for _, seed := range []string{
-		contractJSON, rangesJSON, `{"then":[]}`, `{"if":[{"key_b64":"/w==","value_b64":"AA=="},{"lock":"l","token":1}],"then":[{"op":"put","key":"\ud83d\ude00","value":"","keepttl":true}]}`,
+		contractJSON, rangesJSON, managedJSON, `{"then":[]}`, `{"if":[{"key_b64":"/w==","value_b64":"AA=="},{"lock":"l","token":1}],"then":[{"op":"put","key":"\ud83d\ude00","value":"","keepttl":true}]}`,
 		ledgerJSON, `{"if":[{"key":"k","field":"/~0~1/","json":null},{"key":"k","min":-0},{"key":"k","field":"/a","exists":false}],"then":[]}`,
 		`{"then":[{"op":"append","key":"k","json":{},"include":{}},{"op":"append","key":"k","json":{"a":1},"include":{"":"k","\u0062":"k"}}]}`,
 		`{"then":[{"op":"append","key":"k","value_b64":"/w==","content_type":"a/b","ttl":"1s"},{"op":"patch","key":"k","json":{ "a" : {"b":null} }}]}`,

@@ -56,6 +56,8 @@ func (d *decoder) checkPatch(op *TxnOp, seen strictjson.Members) error {
 // checkContentTest checks a condition on a key that has one of field, json, min and max.
 func (d *decoder) checkContentTest(c *TxnCondition, seen strictjson.Members) error {
 	switch {
+	case seen.Has("content_type"):
+		return d.ErrorAt("needs a condition of its own, without field, json, min and max", "content_type")
 	case seen.Has("field") && seen.Has("value", "value_b64"):
 		return d.ErrorAt(`compares a whole value: compare a field with json, such as "json":"new"`, valueMember(seen))
 	case seen.Has("json") && !seen.Has("field"):

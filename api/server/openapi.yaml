@@ -230,7 +230,7 @@ paths:
           description: |
             `not_json`: the stored value is not a JSON object that can be patched; nothing was changed.
             `replaces_array`: the patch would replace an array by an object with only numeric names; nothing was changed. Since feature level 18.
-            `conflict`, `idempotency_in_flight` and `upgrade_pending`: as for PUT.
+            `protected`, `conflict`, `idempotency_in_flight` and `upgrade_pending`: as for PUT.
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -559,6 +559,10 @@ paths:
         or test members of a JSON value. Each of them, and each included key, counts the whole stored value towards the 8 MiB
         that a transaction may read in a partition. `append`, `patch` and `add` need the permissions `read` and `write`, and
         `include` needs `read`. For `append`, the permission `append` is enough.
+
+        From feature level 18, the counters of journals and the keys of consumer groups are protected by their content types. Only
+        appends and `managed` writes create or change them. The first append gives a journal a random ID, which is in the content type
+        of its counter: `application/vnd.ringkv.journal;id=ID`.
 
         A transaction that has begun continues if its client disconnects. To learn the outcome, send an
         `Idempotency-Key`, and then the same request again; or request `status_url`, if the error contains one.
@@ -3248,6 +3252,8 @@ components:
         `conflict`: conflicts with other transactions continued until the timeout; nothing was changed.
         `idempotency_in_flight`: a request with the same idempotency key is still running; send the request again.
         `upgrade_pending`: members of the cluster may run an older build that does not know a part of the request.
+        `protected`: a write would change or create a journal's counter, or a key of a consumer group; nothing was changed.
+        `not_a_journal`: an `append` has named a key that exists, and is not the counter of a journal; nothing was changed.
       headers:
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
       content:
@@ -4371,6 +4377,12 @@ components:
           type: array
           description: Runs if a condition does not hold. Without it, the status is then 412.
           items: {$ref: "#/components/schemas/TxnOp"}
+        managed:
+          type: boolean
+          default: false
+          description: |
+            Lets all operations create, change and delete protected keys. It is for tools that keep the rules of consumer groups. The
+            usual permissions apply. A protected key gets no TTL. Since feature level 18.
         protocol:
           type: string
           enum: [auto, 2pc, 3pc]
@@ -4397,6 +4409,7 @@ components:
         exists: {type: boolean}
         value: {type: string, description: The key has exactly this value.}
         value_b64: {type: string, contentEncoding: base64}
+        content_type: {type: string, minLength: 1, maxLength: 540, description: "The key exists, and has exactly this media type. That of a journal's counter contains the journal's ID. Since feature level 18."}
         field:
           type: string
           description: >-
@@ -4449,6 +4462,7 @@ components:
             Go duration, 1ms to 87600h. put: without ttl and keepttl, the key does not expire. touch: the new TTL; without it, the
             key does not expire. add: the TTL of a key that was absent.
         keepttl: {type: boolean, description: "put: keep the current TTL of the key. It cannot be combined with ttl."}
+        managed: {type: boolean, description: "put: as `managed` of the transaction, but for this operation alone."}
         by: {type: integer, format: int64, description: "add: required. The value is a 64-bit decimal number; an absent key counts as 0. The TTL stays."}
         min: {type: integer, format: int64, description: "add: lower bound of the sum."}
         max: {type: integer, format: int64, description: "add: upper bound of the sum."}
@@ -4601,6 +4615,8 @@ components:
             - index_building
             - cursor_too_old
             - too_many_requests
+            - protected
+            - not_a_journal
             - not_json
             - replaces_array
             - unsupported_media_type

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -20,6 +21,7 @@ func TestOrderInOneRequest(t *testing.T) {
 		for key, value := range map[string]string{"order/{9}": `{"status":"new","hold":1}`, "acct/{7}": "150", "sku/4": `{"stock":1}`, "j/{7}": "41"} {
 			put(t, s, "/v1/kv/"+key, value)
 		}
+		put(t, s, "/v1/kv/"+entryKey(41), "{}")
 		order := post(`{"if":[{"key":"order/{9}","field":"/status","json":"new"}],"then":[
 			{"op":"add","key":"acct/{7}","by":-60,"min":0}, {"op":"add","key":"sku/4","field":"/stock","by":-1,"min":0},
 			{"op":"patch","key":"order/{9}","json":{"status":"paid","hold":null}},
@@ -72,9 +74,13 @@ func TestAppendsThatFail(t *testing.T) {
 		s := serveTxns(t)
 		const entry = `{"op":"append","key":"j/{7}","value":"new"}`
 		counter := func(value string) string { return `{"op":"put","key":"j/{7}","value":"` + value + `"}` }
-		wantFailure(t, s, api.FailedNotANumber, "a key of its own", counter("{}"), entry)
-		wantFailure(t, s, api.FailedBound, "is negative", counter("-1"), entry)
-		wantFailure(t, s, api.FailedOverflow, "at its maximum", counter("9223372036854775807"), entry)
+		marked := func(value string) string { return managedPut("j/{7}", value, keyformat.AdoptedID.CounterType()) }
+		wantFailure(t, s, api.FailedNotANumber, "a key of its own", marked("{}"), entry)
+		wantFailure(t, s, api.FailedBound, "is negative", marked("-1"), entry)
+		wantFailure(t, s, api.FailedOverflow, "at its maximum", marked("9223372036854775807"), entry)
+		for _, value := range []string{"{}", "-1", "0", "500"} {
+			wantRefusal(t, s, then(counter(value), entry), api.CodeNotAJournal, `"j/{7}" is no journal`)
+		}
 
 		including := func(key string) string {
 			return `{"op":"append","key":"j/{7}","json":{},"include":{"v":"{7}` + key + `"}}`

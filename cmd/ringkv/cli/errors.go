@@ -68,7 +68,7 @@ func ExitCode(err error) int {
 	case errors.Is(err, client.ErrNotFound), errors.Is(err, api.ErrTxnNotFound), errors.Is(err, api.ErrLockNotFound),
 		errors.Is(err, api.ErrNodeNotFound), errors.Is(err, api.ErrIndexNotFound):
 		return ExitNotFound
-	case errors.Is(err, client.ErrConditionFailed):
+	case errors.Is(err, client.ErrConditionFailed), errors.Is(err, client.ErrProtected), errors.Is(err, client.ErrNotAJournal):
 		return ExitCondition
 	case errors.Is(err, client.ErrConflict):
 		return ExitConflict

@@ -87,8 +87,9 @@ If the response is lost, the command asks a node for the outcome. With
 --exactly-once or --idempotency-key it learns the outcome and the results even
 if that node dies. This usually adds one more partition to the transaction.
 
-Exit code 4 if a condition or a bound failed, 6 if conflicts with other
-transactions lasted until the timeout, and 5 if the outcome is unknown; then try
+Exit code 4 if a condition or a bound failed, a key is protected, or the key of
+an append is no journal. It is 6 if conflicts with other transactions lasted
+until the timeout, and 5 if the outcome is unknown; then try
 "ringkv txn status ID" later.`
 
 func (a *app) txnCommand() *cobra.Command {
