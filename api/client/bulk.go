@@ -36,6 +36,7 @@ type bulk struct {
 	// send runs one batch, all or nothing, and calls count.
 	send     func(batch []bulkItem) error
 	progress func(ImportResult) // may be nil
+	managed  bool               // its transactions may change protected keys
 
 	lanes   []lane // by partition; used by the goroutine that calls run
 	waiting int    // bytes in lanes
@@ -52,6 +53,7 @@ type bulkItem struct {
 	op      api.TxnOp        // only the key, if the item is a condition alone
 	version api.Version      // that the key had when an imported item was read
 	when    api.TxnCondition // none if Test is 0
+	journal *JournalStatus   // whose first position the item writes
 }
 
 // lane has the next batch of a partition.
@@ -195,6 +197,7 @@ func (b *bulk) flush(p int) {
 // newKey, if not nil, returns the idempotency key for a batch with a given key. Each attempt takes a new one, since refusals are stored too.
 func (b *bulk) transact(ctx context.Context, batch []bulkItem, newKey func(of []byte) string) error {
 	t := NewTxn()
+	t.req.Managed = b.managed
 	t.req.Then = make([]api.TxnOp, 0, len(batch))
 	for i := range batch {
 		if batch[i].op.Kind != "" {

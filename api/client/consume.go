@@ -23,6 +23,7 @@ const (
 	spareTurns      = 64
 	defaultTakeover = 15 * time.Second
 	minTakeover     = time.Second
+	defaultMaxLag   = 5 * time.Minute
 	// stallTime is how long a call of the function may run, or reads and commits may fail, until a worker reports that.
 	stallTime = 30 * time.Second
 )
@@ -34,20 +35,22 @@ const (
 // exactly once, in the order of its journal. fn may run more than once for an entry, as the function of Txn may: give outside receivers
 // a business id. Consecutive entries may share one tx. fn is called concurrently for different journals.
 //
-// If fn fails or panics, its journal waits, and retries with pauses that grow to a minute. If entries were trimmed or replaced, the journal
-// stops until "ringkv journal resume" or Resume. All other journals go on, and nothing is skipped. Group.OnProblem and Journals give
-// the reason.
+// The first worker creates the group; see Group.FromNow. It refuses if the journals have entries, and positions or effects exist already,
+// because the group may have handled those entries before. CreateGroup does not. The first worker also adopts a group of 0.9.0, whose
+// workers then exit. While an operator rolls the group back, workers wait.
+//
+// If fn fails, panics, or writes outside g.Effects, its journal waits, and retries with pauses that grow to a minute. If its next entry is
+// gone, the journal stops until that is restored, or until "ringkv group skip" or Resume. All other journals go on, and nothing is
+// skipped. Group.OnProblem and Journals give the reason.
 //
 // A call that has run for 30s is reported as failing too. It goes on, and may still commit. Its context is canceled only once it cannot
-// commit any more, as after "ringkv journal resume --skip". So give outside calls a timeout.
-//
-// If the folder g.Positions is deleted while the worker runs, journals without a position wait until it is restored, or a worker starts.
+// commit any more, as after "ringkv group skip". So give outside calls a timeout.
 //
 // The token needs read for g.Journals, and read and write for g.Positions. Once the worker has reached the cluster, it outlasts outages;
 // see Config.OnOutage. The hook gets one call for each transaction.
 //
 // Consume returns after the last call of fn, and always with an error: *Error; ErrInvalid, for example if the group consumes another
-// folder than g.Journals; ErrForbidden; ErrClosed; the error of ctx.
+// folder than g.Journals; ErrNotFound if the group was deleted; ErrUpgradePending; ErrForbidden; ErrClosed; the error of ctx.
 func (c *Client) Consume(ctx context.Context, g Group, fn func(ctx context.Context, tx *Tx, e GroupEntry) error) error {
 	w, err := c.newWorker(g, fn)
 	if err == nil {
@@ -60,12 +63,13 @@ func (c *Client) Consume(ctx context.Context, g Group, fn func(ctx context.Conte
 // looks at which journal.
 type worker struct {
 	c       *Client
-	group   Group // with its defaults
+	group   Group    // with its defaults
+	effects []string // the full names of group.Effects
 	fn      func(context.Context, *Tx, GroupEntry) error
 	members groupMembers
 	queue   *journalQueue
 
-	scanDue, folderGone chan struct{} // each holds at most one signal
+	scanDue, definitionDue chan struct{} // each holds at most one signal
 
 	groupWatch, journalsWatch atomic.Pointer[Watcher] // nil unless the watch runs
 	reportRefused             sync.Once
@@ -76,7 +80,7 @@ type worker struct {
 	view              string                   // names the members; "" until they are known
 	others            map[string]workerFigures // by their IDs
 	requested, during scanRequest              // of the next scan, and of the one that runs
-	withoutFolder     time.Time                // since when a journal waits for group/journals; zero if none does
+	scanned           api.Version              // of the last definition that was active; its journals are found by a scan
 
 	reporting sync.Mutex          // guards reported, and orders the calls of OnProblem
 	reported  map[problemKey]bool // since the last scan began
@@ -88,10 +92,11 @@ type problemKey struct {
 }
 
 func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) error) (*worker, error) {
-	if err := g.check(); err != nil {
+	if err := c.checkDefinable(&g); err != nil {
 		return nil, err
 	}
 	g.Takeover = cmp.Or(g.Takeover, defaultTakeover)
+	g.MaxLag = cmp.Or(g.MaxLag, max(defaultMaxLag, g.Takeover))
 	switch {
 	case fn == nil:
 		return nil, &api.InvalidError{Where: "the function", Detail: "is nil"}
@@ -99,7 +104,7 @@ func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) er
 		return nil, &api.InvalidError{Where: "Concurrency", Detail: fmt.Sprintf("is %d: must be at least 1", g.Concurrency)}
 	case g.Takeover < minTakeover:
 		return nil, &api.InvalidError{Where: "Takeover", Detail: fmt.Sprintf("is %v: must be at least %v", g.Takeover, minTakeover)}
-	case g.MaxLag != 0 && (g.MaxLag < g.Takeover || g.MaxLag > api.MaxTTL):
+	case g.MaxLag < g.Takeover || g.MaxLag > api.MaxTTL:
 		return nil, &api.InvalidError{Where: "MaxLag", Detail: fmt.Sprintf("is %v: must be from Takeover, which is %v, to %v", g.MaxLag, g.Takeover, api.MaxTTL)}
 	}
 	if g.OnProblem == nil {
@@ -110,8 +115,8 @@ func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) er
 		queue = newJournalQueue(defaultConcurrency, spareTurns)
 	}
 	return &worker{
-		c: c, group: g, fn: fn, members: groupMembers{self: rand.Text()}, queue: queue,
-		scanDue: make(chan struct{}, 1), folderGone: make(chan struct{}, 1), reported: make(map[problemKey]bool),
+		c: c, group: g, effects: c.fullEffects(&g), fn: fn, members: groupMembers{self: rand.Text()}, queue: queue,
+		scanDue: make(chan struct{}, 1), definitionDue: make(chan struct{}, 1), reported: make(map[problemKey]bool),
 	}, nil
 }
 
@@ -119,7 +124,7 @@ func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) er
 func (g *Group) warn(p JournalProblem) {
 	message := "ringkv: a consumer group does not advance"
 	if p.Stopped() {
-		message = `ringkv: a consumer group has stopped at a journal: to continue, run "ringkv journal resume"`
+		message = `ringkv: a consumer group has stopped at a journal: to continue, run "ringkv group skip"`
 	}
 	slog.Warn(message, "group", g.Positions, "journal", g.Journals+p.Name, "kind", p.Kind, "reason", p.Reason)
 }
@@ -128,7 +133,7 @@ func (w *worker) run(caller context.Context) error {
 	ctx, cancel := context.WithCancel(caller)
 	defer cancel()
 	defer context.AfterFunc(w.c.lifetime, cancel)()
-	err := w.checkOrClaimFolder(w.c.unobserved(ctx))
+	err := w.define(w.c.unobserved(ctx))
 	if err == nil {
 		err = w.work(ctx)
 	}
@@ -138,18 +143,21 @@ func (w *worker) run(caller context.Context) error {
 	return err
 }
 
-// checkOrClaimFolder fails if the group consumes another folder. Its first request is retried only after a 429, so that a wrong address
-// fails at once.
-func (w *worker) checkOrClaimFolder(ctx context.Context) error {
-	stored, err := w.c.checkStoredFolder(ctx, &w.group)
+// define creates or adopts the group if necessary. Its first request is retried only after a 429, so that a wrong address fails at once.
+func (w *worker) define(ctx context.Context) error {
+	d, err := w.c.readDefinition(ctx, &w.group)
 	for errors.Is(err, ErrTooManyRequests) && routine.Sleep(ctx, maxPause) {
 		slog.Warn("ringkv: a worker waits for a limit before it joins its group", "group", w.group.Positions, "error", err)
-		stored, err = w.c.checkStoredFolder(ctx, &w.group)
+		d, err = w.c.readDefinition(ctx, &w.group)
 	}
-	if err != nil || stored {
-		return err
+	if err == nil && d.ID == "" {
+		err = w.outlastScan(ctx, new(time.Now()), func(ctx context.Context) (err error) {
+			d, err = w.c.defineGroup(ctx, &w.group, true)
+			return err
+		})
 	}
-	return w.outlastScan(ctx, new(time.Now()), func(ctx context.Context) error { return w.c.claimFolder(ctx, &w.group) })
+	w.noteDefinition(d)
+	return err
 }
 
 // work joins the group, and handles journals until one of the worker's loops ends.
@@ -161,12 +169,9 @@ func (w *worker) work(ctx context.Context) error {
 	if err := outlast(background, w.announce); err != nil {
 		return err
 	}
+	w.reportStart(background)
 	loops := []func(context.Context) error{
-		w.stayMember, w.watchGroup, w.watchJournals, w.scanWhenDue, w.scanWhenFolderReturns, w.recheckStopped,
-	}
-	if w.group.MaxLag != 0 {
-		w.reportStart(background)
-		loops = append(loops, w.reportForGroup)
+		w.stayMember, w.watchGroup, w.watchJournals, w.followDefinition, w.scanWhenDue, w.recheckStopped, w.reportForGroup,
 	}
 	var tasks sync.WaitGroup
 	ended := make(chan error, len(loops))
@@ -207,6 +212,11 @@ func (w *worker) report(p JournalProblem) {
 	defer w.reporting.Unlock()
 	w.reported[problemKey{p.Name, p.Kind}] = true
 	w.group.OnProblem(p)
+}
+
+// reportForAll reports a problem that concerns no single journal.
+func (w *worker) reportForAll(cause error) {
+	w.report(JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause})
 }
 
 // reportOnce reports a problem that every append to its journal would otherwise repeat.

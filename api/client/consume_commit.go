@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // A transaction takes no further entry once it has so many entries, or so many reads and writes, or has run for so long.
@@ -29,17 +31,14 @@ var (
 func (t *turn) positionKey() string { return t.group.Positions + t.due.name }
 func (t *turn) problemKey() string  { return t.group.Positions + problemsFolder + t.due.name }
 
-func (t *turn) entryItem(p JournalPosition) Item {
-	return Item{Key: EntryKey(t.reader.key, p.Number), Version: p.Version}
-}
-
-// ifUnmoved adds the conditions of every write of a turn. They compare versions, because the text of a position can recur after a delete or
-// a restore.
+// ifUnmoved adds the conditions of a commit or a problem. They compare the position's version, because its text recurs after a rollback.
+// Without a position, only the journal's id shows that the journal was deleted meanwhile.
 func (t *turn) ifUnmoved(write *Txn) *Txn {
-	if t.stored.position.Version == 0 {
-		write.IfVersion(t.witness.Key, t.witness.Version)
+	version := t.status.stored.position.Version
+	if version == 0 {
+		write.IfContentType(t.reader.key, t.status.id.CounterType())
 	}
-	return write.IfVersion(t.positionKey(), t.stored.position.Version)
+	return write.IfVersion(t.positionKey(), version)
 }
 
 // hasMoved reports whether a condition of ifUnmoved has failed. first is the index of the first of them.
@@ -52,7 +51,6 @@ func hasMoved(err error, first int) bool {
 // many it has run.
 func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err error) {
 	entries := remaining[:min(t.due.pace.share, len(remaining))]
-	t.witness = t.entryItem(remaining[len(remaining)-1].Position) // the first ones may be about to expire
 	began := time.Now()
 	var last *Tx
 	var own int // conditions of the function
@@ -64,14 +62,15 @@ func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err er
 			entries = entries[:max(tried/2, 1)] // a shorter run meets fewer writes
 		}
 		tried, err = t.callFirst(ctx, tx, entries)
-		if err != nil {
+		if err := cmp.Or(err, t.checkEffects(tx)); err != nil {
 			return err
 		}
 		last, own = tx, len(tx.conditions)
 		if tried == len(remaining) && len(tx.readSet)+len(tx.lists) == 0 { // without reads it causes no further run
 			t.queue.markEnding(t.due)
 		}
-		return t.addPosition(tx, entries[tried-1].Position)
+		t.addPosition(tx, entries[tried-1].Position.Number)
+		return nil
 	})
 	switch {
 	case err == nil:
@@ -86,22 +85,32 @@ func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err er
 	if last.result.Lost { // the next commit would lack the version of the position
 		return tried, errMoved
 	}
-	t.stored = groupState{position: Item{Value: []byte(t.reader.at.String()), Version: last.result.Results[len(last.ops)-1].Version}}
+	position := len(last.ops) - 1
+	t.status.stored = groupState{position: Item{Value: last.ops[position].Value, Version: last.result.Results[position].Version}}
 	return tried, nil
 }
 
-// addPosition makes the put of the position the last operation of tx.
-func (t *turn) addPosition(tx *Tx, position JournalPosition) error {
-	key := t.positionKey()
-	if _, written := tx.writeSet[key]; written {
-		return fmt.Errorf("the function writes %s, which is the group's position: give the positions a folder of their own", shorten(key))
+// checkEffects refuses the writes of the function that a rollback would not take back.
+func (t *turn) checkEffects(tx *Tx) error {
+	if tx.writesIn(Range{Prefix: t.group.Positions}) {
+		return fmt.Errorf("the handler writes below %s, where the group has its positions: give them a folder of their own",
+			shorten(t.group.Positions))
 	}
+	for i := 0; i < len(tx.ops) && t.allowed != nil; i++ {
+		if key := string(tx.ops[i].Key); !hasAnyPrefix(t.c.space.full(key), t.allowed) { // the key of a range is its prefix
+			return fmt.Errorf("the handler writes %s, which is outside Effects", shorten(key))
+		}
+	}
+	return nil
+}
+
+// addPosition makes the put of the position the last operation of tx.
+func (t *turn) addPosition(tx *Tx, number int64) {
 	tx.conditions = append(tx.conditions, t.ifUnmoved(NewTxn()).req.If...)
-	if t.stored.problem.Version != 0 {
+	if t.status.stored.problem.Version != 0 {
 		tx.Delete(t.problemKey())
 	}
-	tx.Put(key, []byte(position.String()))
-	return nil
+	tx.ops = append(tx.ops, t.group.putPosition(t.due.name, keyformat.Position{Number: number, Journal: t.status.id}))
 }
 
 // callFirst runs the function for as many of the first entries as one transaction takes. It returns for how many it has run.

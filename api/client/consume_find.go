@@ -3,13 +3,11 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -51,10 +49,11 @@ func (w *worker) watchJournals(ctx context.Context) error {
 		case name == "" && !below || !w.members.owns(name):
 		case !below:
 			last = change
-			w.wakeByCounter(name, change)
+			number, _ = strconv.ParseInt(string(change.Value), 10, 64) // the turn reports a counter that is gone or no number
+			w.wake(name, number)
 		case change.Kind != EventPut: // a trim matters only to a journal that is due anyway
 		case number == 0 || name == "" || w.c.checkJournalKey(w.group.Journals+name) != nil:
-			w.reportOnce(*invalidJournal(name+"/", w.group.notAJournal(name+"/")))
+			w.reportOnce(*invalidJournal(name+"/", w.group.notAJournal(change.Key)))
 			if w.c.isEntryKey(change.Key) {
 				w.wake(name+"/", 0)
 			}
@@ -71,14 +70,7 @@ func (w *worker) wake(name string, number int64) {
 	}
 }
 
-func (w *worker) wakeByCounter(name string, change Event) {
-	number, err := strconv.ParseInt(string(change.Value), 10, 64)
-	if err != nil || !w.queue.addCounter(name, JournalPosition{number, change.Version}) {
-		w.wake(name, 0) // the turn reports a counter that is gone or no number
-	}
-}
-
-// recheckStopped notices repairs that no watch shows, such as the delete of a position.
+// recheckStopped notices repairs that no watch shows, such as a position that an operator has written.
 func (w *worker) recheckStopped(ctx context.Context) error {
 	for routine.Sleep(ctx, recheckInterval) {
 		for _, name := range w.queue.someStopped(mostSharing) {
@@ -110,7 +102,7 @@ func (w *worker) scanWhenDue(ctx context.Context) error {
 			return ctx.Err()
 		}
 		request, ready := w.switchScan()
-		if !ready { // no journal is this worker's yet, and watchGroup requests the scan again
+		if !ready { // watchGroup or noteDefinition requests the scan again
 			continue
 		}
 		began := time.Now()
@@ -124,14 +116,15 @@ func (w *worker) scanWhenDue(ctx context.Context) error {
 	}
 }
 
-// switchScan returns the request for the scan that begins, unless the members are not known yet.
+// switchScan returns the request for the scan that begins, unless the members are not known yet, or the group is starting.
 func (w *worker) switchScan() (_ scanRequest, ready bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.view != "" {
+	ready = w.view != "" && w.scanned != 0
+	if ready {
 		w.during, w.requested = w.requested, scanRequest{}
 	}
-	return w.during, w.view != ""
+	return w.during, ready
 }
 
 // scan makes each journal of this worker due whose position is not at its last entry. After an error that may pass it continues
@@ -149,56 +142,7 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 		advanced = time.Now()
 		return nil
 	}
-	return w.outlastScan(ctx, &advanced, func(ctx context.Context) error {
-		if _, err := w.c.checkStoredFolder(ctx, &w.group); err != nil {
-			return err
-		}
-		return s.run(ctx)
-	})
-}
-
-// noteFolderGone says that a journal without a position waits for group/journals. That counts as lag, so health warns.
-func (w *worker) noteFolderGone() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.withoutFolder = cmp.Or(w.withoutFolder, time.Now())
-	routine.Signal(w.folderGone)
-}
-
-// scanWhenFolderReturns requests the scan that finds the journals that have waited for group/journals.
-func (w *worker) scanWhenFolderReturns(ctx context.Context) error {
-	for {
-		select {
-		case <-w.folderGone:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if err := outlast(ctx, w.awaitFolder); err != nil {
-			return err
-		}
-		w.mu.Lock()
-		w.withoutFolder = time.Time{}
-		w.requestScanLocked(false)
-		w.mu.Unlock()
-	}
-}
-
-// awaitFolder waits while group/journals is gone, and reports that. A delete by prefix may then have removed positions too, so a journal
-// without one may have been handled.
-func (w *worker) awaitFolder(ctx context.Context) error {
-	for reported := (time.Time{}); ; {
-		if stored, err := w.c.checkStoredFolder(ctx, &w.group); stored || err != nil {
-			return err
-		}
-		if time.Since(reported) >= stallTime {
-			reported = time.Now()
-			cause := errors.New(keyformat.JournalsGone(w.group.Positions))
-			w.report(JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause})
-		}
-		if !routine.Sleep(ctx, maxPause) {
-			return ctx.Err()
-		}
-	}
+	return w.outlastScan(ctx, &advanced, s.run)
 }
 
 // outlastScan is outlast. It reports the error once stallTime has passed since the scan has last advanced.
@@ -207,8 +151,7 @@ func (w *worker) outlastScan(ctx context.Context, advanced *time.Time, scan func
 		err := scan(ctx)
 		if mayPass(err) && ctx.Err() == nil && time.Since(*advanced) >= stallTime {
 			*advanced = time.Now()
-			cause := fmt.Errorf("the scan for journals keeps failing: %w", err)
-			w.report(JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause})
+			w.reportForAll(fmt.Errorf("the scan for journals keeps failing: %w", err))
 		}
 		return err
 	})

@@ -1,9 +1,12 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"slices"
 	"strconv"
 	"sync"
@@ -169,4 +172,11 @@ func firstLeftGroup() client.Group {
 	g := pointsGroup
 	g.FromFirstLeft = true
 	return g
+}
+
+// peekBody returns the body of a request, and leaves it for the node.
+func peekBody(r *http.Request) []byte {
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return body
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
-// reportInterval is the longest time between two reports of a monitored group.
+// reportInterval is the longest time between two reports of a group.
 const reportInterval = 3 * time.Second
 
 // workerFigures is the value of a worker's key: its report for its own journals.
@@ -49,7 +49,7 @@ func (w *worker) figures() workerFigures {
 	defer w.mu.Unlock()
 	var oldest time.Time
 	oldest, f.Failing, f.Stopped = w.queue.figures()
-	for _, since := range [...]time.Time{oldest, w.requested.since, w.during.since, w.withoutFolder} {
+	for _, since := range [...]time.Time{oldest, w.requested.since, w.during.since} {
 		if !since.IsZero() {
 			f.LagMs = max(f.LagMs, time.Since(since).Milliseconds())
 		}
@@ -58,7 +58,7 @@ func (w *worker) figures() workerFigures {
 }
 
 // withOthers adds the figures of the other workers to those of this one. It reports whether this one reports for the group: that is the
-// one with the lowest ID among those with a MaxLag.
+// one with the lowest ID among those with a MaxLag, which workers of 0.9.0 may lack.
 func (w *worker) withOthers(own workerFigures) (_ api.GroupReport, reports bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -124,16 +124,12 @@ type pacer struct {
 }
 
 func (w *worker) newPacer() *pacer {
-	p := &pacer{interval: w.memberTTL() / 3}
-	if w.group.MaxLag != 0 {
-		p.interval = min(p.interval, reportInterval)
-	}
-	return p
+	return &pacer{interval: min(w.memberTTL()/3, reportInterval)}
 }
 
 // tick waits for the next look at what the write would say. It reports false if ctx has ended.
 func (p *pacer) tick(ctx context.Context) bool {
-	return routine.Sleep(ctx, min(p.interval, reportInterval)/12)
+	return routine.Sleep(ctx, p.interval/12)
 }
 
 // due reports whether to write now.

@@ -132,6 +132,8 @@ func (w *worker) watchGroup(ctx context.Context) error {
 		switch {
 		case change.Kind == EventReset:
 			clear(workers)
+		case id == creatorID:
+			isWorker = false
 		case isWorker && change.Kind == EventPut:
 			workers[id] = decodeFigures(change.Value)
 		case isWorker:

@@ -21,36 +21,28 @@ func reasonOf(err error) string {
 	if trimmed, ok := errors.AsType[*TrimmedError](err); ok {
 		err = trimmed
 	}
-	if changed, ok := errors.AsType[*JournalChangedError](err); ok {
-		return changed.cause()
-	}
 	reason, _, _ := strings.Cut(err.Error(), "\n")
 	return strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "?")
 }
 
 func (t *turn) listingFailed(ctx context.Context, status JournalStatus, err error) turnResult {
-	if trimmed, ok := errors.AsType[*TrimmedError](err); ok {
-		if left := trimmed.left; left.Number > 0 { // appends would change the counter faster than a problem can be stored
-			t.witness = t.entryItem(left)
-		}
+	switch {
+	case errors.Is(err, ErrTrimmed):
 		return t.fail(ctx, t.problem(ProblemTrimmed, err))
-	}
-	if changed, ok := errors.AsType[*JournalChangedError](err); ok {
-		problem := t.problem(ProblemChanged, err)
-		problem.Restarted = changed.version == 0 && changed.counter > 0
-		return t.fail(ctx, problem)
+	case errors.Is(err, ErrJournalChanged): // since the status was read, so the next turn finds out what has happened
+		return turnMore
 	}
 	return t.readFailed(ctx, status, err)
 }
 
-// readFailed reports an error that may pass only once it has lasted. It stores it only if the journal has a position, and a backlog
-// whose commit deletes the problem. status is zero if it is unknown.
+// readFailed reports an error that may pass only once it has lasted. It stores it only if the journal has a backlog, whose
+// commit deletes the problem. status is zero if it is unknown.
 func (t *turn) readFailed(ctx context.Context, status JournalStatus, err error) turnResult {
 	t.due.unreadable = cmp.Or(t.due.unreadable, time.Now())
 	switch {
 	case ctx.Err() != nil || mayPass(err) && time.Since(t.due.unreadable) < stallTime:
 		return turnFailed
-	case status.Position != nil && status.Backlog() > 0:
+	case status.Backlog() > 0:
 		return t.fail(ctx, t.problem(ProblemFailing, err))
 	}
 	t.reportFailing(t.problem(ProblemFailing, err))
@@ -82,23 +74,15 @@ func (t *turn) reportFailing(p JournalProblem) {
 	t.report(p)
 }
 
-// store writes a problem together with its position. Its first condition keeps it from replacing a problem that the turn has not seen.
+// store writes a problem for the present position. Its first condition keeps it from replacing a problem that the turn has not seen.
 func (t *turn) store(ctx context.Context, p JournalProblem) error {
-	position := t.stored.position
-	write := t.ifUnmoved(NewTxn().IfVersion(t.problemKey(), t.stored.problem.Version))
-	if position.Version == 0 || string(position.Value) == (JournalPosition{}).String() { // the failed entry must not be trimmed in silence
-		position = Item{Value: []byte(t.reader.at.String())}
-		write.exactlyOnce = true // the commit of a slow call needs the version of this put
-		write.Put(t.positionKey(), position.Value)
-	}
-	write.PutJSON(t.problemKey(), storedProblem{p.Kind, string(position.Value), p.Reason, p.Entry, p.Restarted})
+	write := t.ifUnmoved(NewTxn().IfVersion(t.problemKey(), t.status.stored.problem.Version))
+	write.PutJSON(t.problemKey(), storedProblem{p.Kind, t.status.positionText(), p.Reason, p.Entry})
 	result, err := t.c.Transact(ctx, write)
-	if err != nil || result.Lost {
-		return err
+	if err == nil && !result.Lost {
+		t.status.stored.problem = Item{Version: result.Results[0].Version}
 	}
-	position.Version = cmp.Or(position.Version, result.Results[0].Version)
-	t.stored = groupState{position, Item{Version: result.Results[len(result.Results)-1].Version}}
-	return nil
+	return err
 }
 
 // timeCall reports a call of the function while it is slow. Call ended when the function has returned: until then, the turn's fields belong

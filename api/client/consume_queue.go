@@ -45,6 +45,7 @@ type journalQueue struct {
 	waiting  []*dueJournal // without failures
 	retries  []*dueJournal // waiting, with failures
 	enqueued uint64        // the number of calls of enqueue
+	held     bool          // no turn may begin, because the group is not active
 	closed   bool
 
 	running    int // turns, including the slow and the ending ones
@@ -68,9 +69,6 @@ type dueJournal struct {
 	slow     chan struct{} // nil unless its turn is slow; gets a signal when an operator resumes it
 	lag      journalLag
 
-	// The values and versions of its counter in the watch: the last one, and the last one that was not above its predecessor.
-	counter, lowCounter JournalPosition
-
 	// Only its turn uses these, without the mutex. It also reads ending and slow, which only it changes.
 	pace       journalPace
 	unreadable time.Time // since when its reads fail; zero if the last one has succeeded
@@ -91,27 +89,6 @@ func (q *journalQueue) add(name string, number int64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.tryAdd(name, number, scanRequest{})
-}
-
-// addCounter is add for a put of the counter.
-func (q *journalQueue) addCounter(name string, counter JournalPosition) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if !q.tryAdd(name, counter.Number, scanRequest{}) {
-		return false
-	}
-	j := q.journals[name]
-	if j.counter.Version == 0 || counter.Number <= j.counter.Number {
-		j.lowCounter = counter
-	}
-	j.counter = counter
-	return true
-}
-
-func (q *journalQueue) lowCounter(j *dueJournal) JournalPosition {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return j.lowCounter
 }
 
 // addWhenRoom is add for a scan. It waits while the queue is full and open.
@@ -150,6 +127,14 @@ func (q *journalQueue) enqueue(j *dueJournal) {
 	q.offer()
 }
 
+// hold says whether turns must wait. Journals still become due meanwhile.
+func (q *journalQueue) hold(held bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.held = held
+	q.offer()
+}
+
 // offer wakes a caller of take if a journal may run.
 func (q *journalQueue) offer() {
 	if q.nextList() != nil {
@@ -160,7 +145,7 @@ func (q *journalQueue) offer() {
 // nextList returns the list whose first journal is next; nil if no journal may run.
 func (q *journalQueue) nextList() *[]*dueJournal {
 	switch {
-	case q.running-min(q.slow+q.ending, q.spare) >= q.concurrency:
+	case q.held || q.running-min(q.slow+q.ending, q.spare) >= q.concurrency:
 		return nil
 	case len(q.retries) > 0 && q.retrySlots > 0 && (len(q.waiting) == 0 || q.retries[0].order < q.waiting[0].order):
 		return &q.retries

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
-
-	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 const (
@@ -36,7 +34,7 @@ type turnStart struct {
 	status JournalStatus
 	view   *journalView // nil if the turn must list the entries
 
-	folderStored bool // group/journals has existed after the status was read
+	definition definition // as it was after the status was read; zero if the turn must read it
 }
 
 // shareRead gives waiting journals one read. The mutex of their queue is held.
@@ -56,9 +54,9 @@ func (r *sharedRead) startOf(ctx context.Context, w *worker, name string) *turnS
 		return nil
 	}
 	if !r.begun.Swap(true) {
-		folderStored := w.readEntries(ctx, r.readStatuses(ctx, w))
+		d := w.readEntries(ctx, r.readStatuses(ctx, w))
 		for _, start := range r.found {
-			start.folderStored = folderStored
+			start.definition = d
 		}
 		r.ended = time.Now()
 		close(r.done)
@@ -92,38 +90,33 @@ func (r *sharedRead) readStatuses(ctx context.Context, w *worker) (short []*turn
 	return short
 }
 
-// readEntries gets the entries from the position to the counter, and gives a view to each journal that has them all. It also reports
-// whether group/journals exists.
-func (w *worker) readEntries(ctx context.Context, short []*turnStart) (folderStored bool) {
+// readEntries gets the entries after the position up to the counter, and gives a view to each journal that has them all. It also returns
+// the definition, which is zero if it could not be read.
+func (w *worker) readEntries(ctx context.Context, short []*turnStart) definition {
 	var keys []string
 	ends := make([]int, len(short)+1)
 	for i, s := range short {
-		first := max(s.status.handled(), 1)
-		for n := range s.status.Last - first + 1 {
-			keys = append(keys, EntryKey(w.group.Journals+s.status.Name, first+n))
+		for n := range s.status.Backlog() {
+			keys = append(keys, EntryKey(w.group.Journals+s.status.Name, s.status.handled()+n+1))
 		}
 		ends[i+1] = len(keys)
 	}
-	results := w.getBriefly(ctx, append(keys, w.group.Positions+keyformat.GroupJournals))
+	results := w.getBriefly(ctx, append(keys, w.group.definitionKey()))
 	for i, s := range short {
 		s.view = viewOf(s.status, results[ends[i]:ends[i+1]])
 	}
-	return results[len(keys)].Err == nil
+	d, _ := w.c.decodeDefinition(&w.group, results[len(keys)].Item)
+	return d
 }
 
-// viewOf takes the entries of a journal from its position to its counter. It returns nil if one is missing or was replaced.
+// viewOf takes the entries of a journal after its position. It returns nil if one is missing.
 func viewOf(status JournalStatus, results []GetManyResult) *journalView {
 	view := &journalView{counter: status.Last}
 	for i, r := range results {
-		p := JournalPosition{Number: status.Last - int64(len(results)-1-i), Version: r.Version}
-		atPosition := p.Number == status.handled()
-		switch {
-		case atPosition && r.known() && (p.Version == 0 || status.Position.Version == 0 || p == *status.Position):
-		case atPosition || r.Err != nil:
+		if r.Err != nil {
 			return nil
-		default:
-			view.entries = append(view.entries, Entry{Position: p, Value: r.Value})
 		}
+		view.entries = append(view.entries, Entry{Position: JournalPosition{status.handled() + int64(i) + 1, r.Version}, Value: r.Value})
 	}
 	return view
 }

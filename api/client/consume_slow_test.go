@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -259,20 +260,28 @@ func TestWorkerSaysOnceThatTheClusterTakesNoReports(t *testing.T) {
 			m.wantPoints(time.Minute, m.fill(1, 1))
 			m.cluster.Nodes[0].Intercept(nil) // the upgrade has finished
 			time.Sleep(5 * time.Second)
-			if err := m.c.ForgetGroup(t.Context(), g.Positions); err != nil || strings.Count(logged.String(), "takes no report") != 1 {
-				t.Errorf("forget: %v; the log has %s", err, logged.String())
+			if strings.Count(logged.String(), "takes no report") != 1 {
+				t.Errorf("the log has %s", logged.String())
 			}
 		})
 	}
 }
 
-func TestGroupWithoutMaxLagDoesNotReport(t *testing.T) {
+func TestGroupWithoutMaxLagReportsTheDefault(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
+		var maxLagMs atomic.Int64
+		m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+			var report api.GroupReport
+			if r.Method == http.MethodPut && r.URL.Path == api.PathGroups && json.Unmarshal(peekBody(r), &report) == nil {
+				maxLagMs.Store(report.MaxLagMs)
+			}
+			return false
+		})
 		m.start(m.c, pointsGroup, countEntry)
-		m.wantPoints(time.Minute, m.fill(1, 1))
-		if err := m.c.ForgetGroup(t.Context(), pointsGroup.Positions); !errors.Is(err, client.ErrNotFound) {
-			t.Errorf("got %v", err)
+		time.Sleep(time.Second)
+		if got := maxLagMs.Load(); got != (5 * time.Minute).Milliseconds() {
+			t.Errorf("the reported MaxLag is %d ms", got)
 		}
 	})
 }

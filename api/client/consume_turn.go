@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/routine"
 )
 
 const (
@@ -48,19 +50,16 @@ func (w *worker) takeTurnsUntilCanceled(ctx context.Context) {
 // turn handles at most one page of a journal. It begins with what the cluster has stored, so a worker remembers no position.
 type turn struct {
 	*worker
-	due    *dueJournal
-	stored groupState    // as the turn has read or written it
-	reader journalReader // at the position
-
-	// Without a position, nothing else would show that the journal was deleted meanwhile. So each write then requires that this key, an
-	// entry or the counter, still has its version.
-	witness Item
+	due     *dueJournal
+	status  JournalStatus // as the turn has read it, with the position and the problem that it has written since
+	reader  journalReader // at the position
+	allowed []string      // the full prefixes that the function may write; nil for all
 
 	cancel context.CancelFunc // ends the calls of the function
 }
 
 func (t *turn) examineFolder(ctx context.Context) turnResult {
-	status, err := t.c.folderStatus(ctx, &t.group, t.due.name)
+	status, err := t.c.folderStatus(ctx, &t.group, t.due.name, true)
 	switch {
 	case err != nil:
 		return t.readFailed(ctx, JournalStatus{}, err)
@@ -80,34 +79,32 @@ func (t *turn) run(ctx context.Context, start *turnStart) turnResult {
 		}
 		start = &turnStart{status: status}
 	}
+	start.status.requireMark()
 	status := start.status
-	if low := t.queue.lowCounter(t.due); status.Position != nil && status.Position.Version != 0 && low.Version > status.Position.Version {
-		status.noteCounter(low.Number, true) // appends may have passed the position since
-	}
-	t.stored = status.stored
-	t.witness = Item{Key: t.reader.key, Version: status.version}
-	t.reader.counter = status.Last
+	t.status = status
 	switch {
-	case status.absent(): // entries without a counter are no journal, as in the middle of a delete by prefix
+	case status.absent(): // entries without a counter are no journal
 		return turnIgnored
+	case status.settled():
+		t.queue.advanced(t.due, status.handled(), status.Last)
+		return turnDone
+	case status.isInvalid() || status.has(ProblemChanged) && !status.unstored && !status.needsConversion():
+		return t.rest(status) // a stored stop holds even if the counter reaches the position again
+	}
+	if result, ok := t.checkDefinition(background, start.definition); !ok {
+		return result
+	}
+	switch {
+	case status.needsConversion():
+		return t.convert(background)
 	case status.unstored:
 		return t.fail(background, *status.Problem)
-	case status.Problem != nil && status.Problem.Kind != ProblemFailing: // a stop holds even if the counter reaches the position again
-		return t.rest(status)
-	case status.Position != nil:
-		t.reader.at = *status.Position
-	case !t.group.FromFirstLeft || start.view != nil:
-		t.reader.at = JournalStart()
-	}
-	if status.Position == nil && !start.folderStored { // the journal is new only if the group's keys have not been deleted
-		switch stored, err := t.c.checkStoredFolder(background, &t.group); {
-		case err != nil:
-			return t.readFailed(background, status, err)
-		case !stored:
-			t.noteFolderGone()
-			return turnIgnored
+	case status.has(ProblemTrimmed):
+		if _, err := t.c.Get(background, EntryKey(t.reader.key, status.handled()+1)); errors.Is(err, ErrNotFound) {
+			return t.rest(status)
 		}
 	}
+	t.reader.at, t.reader.counter = positionBefore(status.handled()+1), status.Last
 	t.queue.advanced(t.due, t.reader.at.Number, status.Last)
 	view := start.view
 	if view == nil {
@@ -118,10 +115,43 @@ func (t *turn) run(ctx context.Context, start *turnStart) turnResult {
 		view = &listed
 	}
 	t.due.unreadable = time.Time{}
-	if len(view.entries) == 0 && t.reader.at.Number > status.handled() { // the reader has begun at what is left
-		return t.beginAtTheEnd(background, status)
-	}
 	return t.handle(ctx, view)
+}
+
+// checkDefinition reports whether the turn may write. d is zero unless it was read after the status.
+//
+// That order spares the commit a condition on the definition. A rollback first changes the state, and then writes every position. So a turn
+// that has seen a position of the rollback sees its state too, and the commit of any other turn fails or precedes the rollback's write.
+func (t *turn) checkDefinition(ctx context.Context, d definition) (_ turnResult, ok bool) {
+	if d.version == 0 {
+		var err error
+		d, err = t.c.readDefinition(ctx, &t.group)
+		if err != nil {
+			return t.readFailed(ctx, JournalStatus{}, err), false
+		}
+	}
+	if !t.mayHandle(d) {
+		t.queue.hold(true)
+		routine.Signal(t.definitionDue)
+		return turnMore, false
+	}
+	t.allowed = t.effects
+	if t.allowed == nil {
+		t.allowed = d.effects
+	}
+	return turnMore, true
+}
+
+// convert replaces a position that a worker of 0.9.0 has stored during or after the adoption.
+func (t *turn) convert(ctx context.Context) turnResult {
+	write, err := t.c.convertPosition(ctx, &t.group, t.status)
+	if err == nil {
+		_, err = t.c.Transact(ctx, write)
+	}
+	if err != nil && !errors.Is(err, ErrConditionFailed) {
+		return t.readFailed(ctx, JournalStatus{}, err)
+	}
+	return turnMore
 }
 
 // rest reports a journal or folder in which there is nothing to do for a worker.
@@ -136,23 +166,13 @@ func (t *turn) rest(status JournalStatus) turnResult {
 	return turnIgnored
 }
 
-// beginAtTheEnd stores a position in a journal that has no entries left, so that it has no backlog and later losses are noticed. A
-// journal that is being restored never looks like that, because its counter commits with its first entries.
-func (t *turn) beginAtTheEnd(ctx context.Context, status JournalStatus) turnResult {
-	write := t.ifUnmoved(NewTxn()).Put(t.positionKey(), []byte(JournalPosition{Number: status.Last}.String()))
-	if _, err := t.c.Transact(ctx, write); err != nil && !errors.Is(err, ErrConditionFailed) {
-		return t.readFailed(ctx, JournalStatus{}, err)
-	}
-	return turnMore
-}
-
 // handle commits the entries of a view.
 func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
 	began := time.Now()
 	pace := &t.due.pace
 	handled := 0
 	defer func() { pace.turnEnded(handled, len(view.entries)) }()
-	if t.stored.problem.Version != 0 {
+	if t.status.stored.problem.Version != 0 {
 		pace.share = 1
 	}
 	for handled < len(view.entries) {

@@ -276,8 +276,8 @@ var steps = map[string]step{
 	"ForgetArchive": {call: func(ctx context.Context, c *client.Client) error {
 		return expect(c.ForgetArchive(ctx, "a"), api.ErrNoRoute)
 	}},
-	"ForgetGroup": {call: func(ctx context.Context, c *client.Client) error {
-		return expect(c.ForgetGroup(ctx, "points/at/"), api.ErrNotFound)
+	"DeleteGroup": {call: func(ctx context.Context, c *client.Client) error {
+		return expect(c.DeleteGroup(ctx, "points/at/"), api.ErrNotFound)
 	}},
 	"Losses": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Losses(ctx); return err }},
 	"GiveUpLoss": {call: func(ctx context.Context, c *client.Client) error {

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -18,15 +17,29 @@ type Group struct {
 	// the key "points/at/{7}". Neither folder may contain the other.
 	Positions string
 
-	// FromFirstLeft lets a journal without a position begin at the first entry that is left. By default it requires entry 1.
+	// Effects has the prefixes of all keys that the function writes, such as "points/sum/". Any other write fails its entry. Workers add new
+	// prefixes to the group's definition, so that restores leave these keys alone, and "ringkv group rollback" can take them back. An empty
+	// slice says that the function writes nothing. With nil, a worker enforces the effects of the definition. If that has none either, they
+	// are unknown, and a live restore or a rollback must be told them. The function may never write below Positions.
+	Effects []string
+
+	// FromFirstLeft and FromNow say where a new group begins in the journals that exist. By default that is entry 1. They exclude each other,
+	// and are ignored once the group exists. Later journals always begin at entry 1.
+	//
+	// FromFirstLeft begins at the oldest entry that is left.
 	FromFirstLeft bool
+	// FromNow handles no entry that was appended before the creation began, and every entry that is appended once the group is active. A
+	// creation among 200,000 journals takes seconds. It watches them meanwhile, so it also keeps the entries of that time, unless it is
+	// interrupted, its watch is late, or more than 100,000 journals get entries. To be certain, let CreateGroup return before you append.
+	FromNow bool
+
 	// Concurrency is the maximum number of journals that one worker handles at a time. If it is 0, the limit is 16, and up to 64 journals
 	// do not count: those whose call has run for 30s, and those that only wait for a commit.
 	Concurrency int
 	// Takeover is the time within which other workers take the journals of one that has died. The default is 15s, the minimum 1s.
 	Takeover time.Duration
-	// MaxLag makes the group report to the cluster. Health then warns if an entry has waited longer, if no worker has reported for that
-	// long, or if a journal needs an operator. The minimum is Takeover. By default the group does not report.
+	// MaxLag is how long an entry may wait, or the group may have no worker, until health warns. Health also warns if a journal needs an
+	// operator. The default is 5 minutes, the minimum Takeover.
 	MaxLag time.Duration
 	// OnProblem is called after each failure of the function, for each 30s that a call runs, and when reads have failed for 30s. A stopped
 	// journal, and a key that is no journal, are reported when the worker finds them, and again at each scan. Calls do not overlap. The
@@ -83,57 +96,24 @@ type ProblemKind string
 // The kinds of problems.
 const (
 	ProblemFailing ProblemKind = "failing" // the next entry has failed and is retried, or takes long
-	ProblemTrimmed ProblemKind = "trimmed" // the next entry is gone; the journal has stopped
-	ProblemChanged ProblemKind = "changed" // the journal no longer has the position; it has stopped
+	ProblemTrimmed ProblemKind = "trimmed" // the next entry is gone; the journal has stopped until that is restored or skipped
+	ProblemChanged ProblemKind = "changed" // the counter is absent, has another id, or is below the position; it has stopped
 	ProblemInvalid ProblemKind = "invalid" // the key or folder is no journal, its name is too long, or its position cannot be parsed
 )
 
 // JournalProblem is the reason why a group does not advance in a journal.
 type JournalProblem struct {
-	Name   string // as in GroupEntry; "" if the scan for journals keeps failing, or waits for the group's deleted keys
+	Name   string // as in GroupEntry; "" if the scan for journals keeps failing, or the whole group waits
 	Kind   ProblemKind
 	Reason string
 	Err    error // the cause, if it is known; a stored problem has none
 
 	// Entry is the number of an entry that takes long, if earlier entries share its transaction. Otherwise it is 0.
 	Entry int64
-	// Restarted says that the counter has been seen below the position. The entries up to the position may then be new ones.
-	Restarted bool
 }
 
-// Stopped reports whether the journal waits for Resume.
+// Stopped reports whether the journal waits for an operator.
 func (p JournalProblem) Stopped() bool { return p.Kind == ProblemTrimmed || p.Kind == ProblemChanged }
-
-// Resume sets a group's position in a journal, and clears its problem. Running workers continue after that position. journal comes from
-// Journals or JournalStatus. Entries between the two positions are skipped, or handled again, so this is a decision for an operator.
-//
-// Errors: *Error; ErrConditionFailed if the position has moved since the status was read, or the journal has stopped for another reason.
-func (c *Client) Resume(ctx context.Context, g Group, journal JournalStatus, after JournalPosition) (err error) {
-	const op = "resume"
-	key := g.Journals + journal.Name
-	ctx, o := c.observe(ctx, op, key)
-	defer o.end(&err)
-	r := journalReader{c: c, op: op, key: key, at: after}
-	if err := cmp.Or(g.check(), checkJournalName(journal.Name), r.check()); err != nil {
-		return &Error{Op: op, Key: key, Outcome: api.Aborted, Err: err}
-	}
-	if _, err := c.checkStoredFolder(ctx, &g); err != nil {
-		return r.failed(err)
-	}
-	t := NewTxn(ExactlyOnce()).IfVersion(g.Positions+journal.Name, journal.stored.position.Version)
-	if journal.version != 0 { // a position would outlive a deleted journal, and stop the next one with its name
-		t.IfExists(key)
-	}
-	if journal.Problem != nil && journal.Problem.Stopped() && !journal.unstored {
-		t.IfValue(g.Positions+problemsFolder+journal.Name, journal.stored.problem.Value)
-	}
-	t.Put(g.Positions+journal.Name, []byte(after.String())).Delete(g.Positions + problemsFolder + journal.Name)
-	if signal := g.Positions + resumedFolder + journal.Name; c.space.check(signal) == nil { // without it, workers notice the position later
-		t.Put(signal, nil, TTL(time.Minute)) // only its event matters
-	}
-	_, err = c.transact(ctx, op, t)
-	return err
-}
 
 // Workers returns the number of a group's workers. One that has died counts for up to two thirds of its Takeover. Errors: *Error.
 func (c *Client) Workers(ctx context.Context, g Group) (_ int, err error) {

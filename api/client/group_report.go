@@ -9,20 +9,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// ForgetGroup ends the warnings and the metrics of a monitored consumer group that is gone. It deletes no key, and a worker that still
-// runs reports again. The token needs write for positions, which is Group.Positions.
-//
-// Errors: *Error, with ErrNotFound.
-func (c *Client) ForgetGroup(ctx context.Context, positions string) (err error) {
-	const op = "forget group"
-	ctx, o := c.observe(ctx, op, positions)
-	defer o.end(&err)
-	if err := checkFolder("the prefix of the positions", positions); err != nil {
-		return &Error{Op: op, Key: positions, Outcome: api.Aborted, Err: err}
-	}
-	return c.change(ctx, op, http.MethodDelete, c.groupTarget(positions), nil)
-}
-
 // reportGroup gives the cluster the figures of a group. Errors: *Error.
 func (c *Client) reportGroup(ctx context.Context, positions string, report api.GroupReport) error {
 	const op = "report group"

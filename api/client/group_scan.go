@@ -31,7 +31,7 @@ func (c *Client) yieldJournals(ctx context.Context, g Group, yield func(JournalS
 	s := &groupScan{c: c, group: g}
 	s.visit = func(status JournalStatus) (err error) {
 		if isFolder(status.Name) {
-			status, err = c.folderStatus(ctx, &g, status.Name)
+			status, err = c.folderStatus(ctx, &g, status.Name, s.active)
 			stray = cmp.Or(stray, status.Problem)
 			if err != nil || status.Problem == nil {
 				return err
@@ -56,10 +56,11 @@ func (c *Client) yieldJournals(ctx context.Context, g Group, yield func(JournalS
 
 // groupScan merges the listings of the counters, the positions and the problems in the order of names. After an error, run continues.
 type groupScan struct {
-	c     *Client
-	group Group
-	visit func(JournalStatus) error // a folder that seems to have no counter comes with its name alone
-	done  string                    // the last name that was visited
+	c      *Client
+	group  Group
+	visit  func(JournalStatus) error // a folder that seems to have no counter comes with its name alone
+	active bool                      // the group is active, so a counter needs a mark or a position
+	done   string                    // the last name that was visited
 
 	// open has the visited journals whose names are prefixes of the current one. Their folders may still follow: "{7}-old" sorts between
 	// "{7}" and "{7}/".
@@ -103,7 +104,8 @@ func (s *groupScan) checkGroup(ctx context.Context) error {
 	if err := s.group.check(); err != nil {
 		return err
 	}
-	_, err := s.c.checkStoredFolder(ctx, &s.group)
+	d, err := s.c.readDefinition(ctx, &s.group)
+	s.active = d.active()
 	return err
 }
 
@@ -122,6 +124,9 @@ func (s *groupScan) merge(name string, counter Item, stored groupState) error {
 		return nil
 	}
 	status := s.c.journalStatus(&s.group, name, counter, stored)
+	if s.active {
+		status.requireMark()
+	}
 	if status.isJournal() {
 		s.open = append(s.open, name)
 	}
@@ -132,15 +137,20 @@ func isFolder(name string) bool { return strings.HasSuffix(name, "/") }
 
 // folderStatus examines a folder directly below g.Journals. The status has no problem if the folder is that of a journal, or is gone: a
 // listing may have missed the counter of a first append, or may be older than a delete.
-func (c *Client) folderStatus(ctx context.Context, g *Group, folder string) (JournalStatus, error) {
+func (c *Client) folderStatus(ctx context.Context, g *Group, folder string, active bool) (JournalStatus, error) {
 	status := JournalStatus{Name: folder}
 	name := strings.TrimSuffix(folder, "/")
 	if name != "" {
 		counter, err := c.Get(ctx, g.Journals+name)
+		journal := c.journalStatus(g, name, counter, groupState{})
+		if err == nil && active && !journal.marked { // only a position makes it a journal
+			journal, err = c.readStatus(ctx, g, name)
+			journal.requireMark()
+		}
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return status, err
 		}
-		if err == nil && c.journalStatus(g, name, counter, groupState{}).isJournal() {
+		if journal.version != 0 && journal.isJournal() {
 			return status, nil
 		}
 	}
@@ -149,7 +159,7 @@ func (c *Client) folderStatus(ctx context.Context, g *Group, folder string) (Jou
 			return status, err
 		}
 		if status.Problem == nil {
-			status.Problem = invalidJournal(folder, g.notAJournal(folder))
+			status.Problem = invalidJournal(folder, g.notAJournal(item.Key))
 		}
 		status.hasEntries = g.Positions != "" && c.isEntryKey(item.Key)
 		if status.hasEntries || g.Positions == "" {
@@ -165,12 +175,12 @@ func (c *Client) isEntryKey(key string) bool {
 	return entryNumber(journal, key) > 0 && ring.HasTag([]byte(c.space.full(journal)))
 }
 
-// notAJournal returns the error for keys in a folder below g.Journals that are no entries of the group's journals.
-func (g *Group) notAJournal(folder string) error {
+// notAJournal returns the error for a key in a folder below g.Journals that is no entry of the group's journals.
+func (g *Group) notAJournal(key string) error {
 	return &api.InvalidError{
-		Where: "the folder " + shorten(g.Journals+folder),
-		Detail: fmt.Sprintf("contains keys that belong to no journal directly below %s. If journals lie one folder deeper, name that folder as "+
-			"their prefix. The name of a journal must not contain a slash. If a counter was deleted, restore it", shorten(g.Journals)),
+		Where: "the key " + shorten(key),
+		Detail: fmt.Sprintf("belongs to no journal directly below %s, so the group does not consume it. If journals lie deeper, give that "+
+			"folder a group of its own. The name of a journal must not contain a slash", shorten(g.Journals)),
 	}
 }
 

@@ -23,8 +23,7 @@ type TrimmedError struct {
 	// JournalPosition{Number: First - 1}.
 	First int64
 
-	due  int64           // the first entry that is missing
-	left JournalPosition // of the last entry that was listed after the gap; zero if there is none
+	due int64 // the first entry that is missing
 }
 
 func (e *TrimmedError) Error() string {

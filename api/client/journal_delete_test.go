@@ -127,49 +127,6 @@ func TestSlowWorkerLeavesNoTraceOfADeletedJournal(t *testing.T) {
 	}
 }
 
-// The counter has passed the position before the worker's next turn, so only its watch has seen it below.
-func TestCounterBelowThePositionIsNotedFromTheWatch(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		m := newMarket(t)
-		g := pointsGroup
-		g.Concurrency = 1
-		m.start(m.c, g, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
-			time.Sleep(time.Second)
-			return countEntry(ctx, tx, e)
-		})
-		m.wantPoints(5*time.Second, m.fill(1, 2))
-		m.append("{busy}", 1)
-		m.commit(client.NewTxn().DeleteRange(client.Range{Prefix: "ledger/{0}"}))
-		m.append("{0}", 1)
-		m.append("{0}", 2)
-		time.Sleep(5 * time.Second)
-		if p := m.status("{0}").Problem; p == nil || !p.Restarted {
-			t.Errorf("the stored problem is %+v", p)
-		}
-	})
-}
-
-func TestCounterBelowThePositionIsNotedInAStoppedJournal(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		m := newMarket(t)
-		m.start(m.c, pointsGroup, countEntry)
-		m.wantPoints(time.Second, m.fill(1, 5))
-		m.commit(client.NewTxn().DeleteRange(client.Range{Prefix: "ledger/{0}"}))
-		time.Sleep(time.Second)
-		deleted := m.status("{0}")
-		m.append("{0}", 3)
-		time.Sleep(time.Second)
-		m.append("{0}", 3)
-		time.Sleep(time.Second)
-		if now := m.status("{0}"); deleted.Problem.Restarted || !now.Problem.Restarted {
-			t.Errorf("without a counter: %+v; afterwards: %+v", deleted.Problem, now.Problem)
-		}
-		if err := m.c.Resume(t.Context(), pointsGroup, deleted, client.JournalPosition{Number: 5}); !errors.Is(err, client.ErrConditionFailed) {
-			t.Errorf("Resume with the earlier status returned %v", err)
-		}
-	})
-}
-
 func TestGroupConsumesOneFolder(t *testing.T) {
 	for prefix, path := range map[string]string{"": "../../ledger/", "team/": "../../ledger/", "eu-": "../../eu-ledger/"} {
 		testnet.Run(t, "prefix "+prefix, func(t *testing.T) {

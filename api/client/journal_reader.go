@@ -95,11 +95,7 @@ func (r *journalReader) lookUntilCertain(ctx context.Context) (journalView, erro
 		case !view.hasGapAfter(r.at.Number):
 			return view, nil
 		case seen > 0:
-			trimmed := &TrimmedError{First: first, due: r.at.Number + 1}
-			if len(view.entries) > 0 {
-				trimmed.left = view.entries[len(view.entries)-1].Position
-			}
-			return journalView{}, trimmed
+			return journalView{}, &TrimmedError{First: first, due: r.at.Number + 1}
 		}
 		seen = view.highest()
 		view, err = r.look(ctx)

@@ -32,6 +32,7 @@ type depot struct {
 	carrier
 	t      *testing.T
 	nodes  []string
+	node   *clienttest.Node
 	python string // the interpreter, if parcels.py runs the commands
 }
 
@@ -64,7 +65,7 @@ func newDepot(t *testing.T) *depot {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	return &depot{carrier: carrier{c}, t: t, nodes: cluster.Addrs()}
+	return &depot{carrier: carrier{c}, t: t, nodes: cluster.Addrs(), node: cluster.Nodes[0]}
 }
 
 // inGo returns a depot for the same cluster whose commands start no process. Tests prepare and inspect their parcels with it.
@@ -495,7 +496,9 @@ func TestNotifierIsMonitored(t *testing.T) {
 		defer worker.Wait()
 		defer stop()
 		worker.Go(func() { _, _ = d.try(ctx, "notify") })
-		(&fleet.Fleet{T: t}).Eventually("the group has reported", func() bool { return d.c.ForgetGroup(ctx, positions) == nil })
+		(&fleet.Fleet{T: t}).Eventually("the group has reported", func() bool {
+			return slices.ContainsFunc(d.node.Requests(), func(r string) bool { return strings.HasPrefix(r, "PUT /v1/consumer-groups") })
+		})
 	})
 }
 

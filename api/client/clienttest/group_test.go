@@ -1,7 +1,6 @@
 package clienttest_test
 
 import (
-	"errors"
 	"net/http"
 	"net/http/httptest"
 	"reflect"
@@ -9,25 +8,29 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/api/client"
 )
 
 func TestGroupsReportAndAreForgotten(t *testing.T) {
-	cluster, c := start(t)
+	cluster, _ := start(t)
 	w := httptest.NewRecorder()
 	report := strings.NewReader(`{"max_lag_ms":60000,"workers":1}`)
 	cluster.Nodes[0].ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPut, api.PathGroups+"?positions=at/", report))
 	if w.Code != http.StatusNoContent {
 		t.Fatalf("report: %d %s", w.Code, w.Body)
 	}
-	if err := c.ForgetGroup(t.Context(), "typo/"); !errors.Is(err, client.ErrNotFound) || !strings.Contains(err.Error(), "it monitors at/") {
-		t.Errorf("forget another group: %v", err)
+	forget := func(positions string) *httptest.ResponseRecorder {
+		w := httptest.NewRecorder()
+		cluster.Nodes[0].ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodDelete, api.PathGroups+"?positions="+positions, nil))
+		return w
 	}
-	if err := c.ForgetGroup(t.Context(), "at/"); err != nil {
-		t.Errorf("forget: %v", err)
+	if w := forget("typo/"); w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), "it monitors at/") {
+		t.Errorf("forget another group: %d %s", w.Code, w.Body)
 	}
-	if err := c.ForgetGroup(t.Context(), "at/"); !errors.Is(err, client.ErrNotFound) {
-		t.Errorf("forget again: %v", err)
+	if w := forget("at/"); w.Code != http.StatusNoContent {
+		t.Errorf("forget: %d %s", w.Code, w.Body)
+	}
+	if w := forget("at/"); w.Code != http.StatusNotFound {
+		t.Errorf("forget again: %d %s", w.Code, w.Body)
 	}
 }
 

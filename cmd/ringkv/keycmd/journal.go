@@ -11,7 +11,6 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
-	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // journalsAtOnce is the number of journals that trim, delete and skip work on at a time.
@@ -52,26 +51,6 @@ func hasProblem(j client.JournalStatus, kind client.ProblemKind) bool {
 	return j.Problem != nil && j.Problem.Kind == kind
 }
 
-// warnOfUnknownGroup is for a group that has no position in a journal, or in any journal of a folder.
-func (a *app) warnOfUnknownGroup(positions, journals string) {
-	a.Warn(fmt.Sprintf("the group %q has no position in %q: check --positions for a typo, unless the group is new. "+
-		"If its positions were deleted by mistake, start no worker, and %s", positions, journals, keyformat.FollowDisasterSteps))
-}
-
-// warnOfUnknownJournals is for positions without journals. A wrong folder looks like deleted journals, whose remedy rewinds the group.
-func (a *app) warnOfUnknownJournals(positions, journals string) {
-	a.Warn(fmt.Sprintf("there is no journal at %q: check PREFIX for a typo before you change a position of the group %q", journals, positions))
-}
-
-// hasStoredFolder reports whether the group has group/journals. Only then does the SDK refuse a wrong folder of journals.
-func hasStoredFolder(ctx context.Context, c *client.Client, positions string) (bool, error) {
-	_, err := c.Get(ctx, positions+keyformat.GroupJournals)
-	if errors.Is(err, client.ErrNotFound) {
-		return false, nil
-	}
-	return err == nil, err
-}
-
 // entryAfter returns the entry that follows a position; the zero Entry at the end of the journal.
 func entryAfter(ctx context.Context, c *client.Client, key string, after client.JournalPosition) (client.Entry, error) {
 	for entry, err := range c.Entries(ctx, key, after) {
@@ -92,14 +71,9 @@ func entryAt(ctx context.Context, c *client.Client, key string, number int64) (c
 	return client.Entry{Position: client.JournalPosition{Number: number, Version: item.Version}, Value: item.Value}, err
 }
 
-// resumeLine returns the command that resumes a group's journals, with further arguments.
-func resumeLine(g client.Group, more ...string) string {
-	return journalLine(append([]string{"resume", g.Journals, "--positions", g.Positions}, more...)...)
-}
-
-// journalLine returns "ringkv journal" with these arguments, for a shell.
-func journalLine(args ...string) string {
-	words := append([]string{"ringkv", "journal"}, args...)
+// skipLine returns "ringkv group skip" with these arguments, for a shell.
+func skipLine(args ...string) string {
+	words := append([]string{"ringkv", "group", "skip"}, args...)
 	for i, word := range words {
 		if !shellWord.MatchString(word) {
 			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"

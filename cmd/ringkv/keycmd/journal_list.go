@@ -24,8 +24,8 @@ entries after it, and why a journal waits. The totals then end with the number
 of workers.
 
   failing  the next entry has failed and is retried, or has run for 30 s
-  trimmed  the next entry is gone; the journal has stopped
-  changed  entries were replaced, as by a restore; the journal has stopped
+  trimmed  the next entry is gone; it continues once that is restored or skipped
+  changed  the counter is absent, has another id, or is below the position
   invalid  it is no journal, its name is too long, or the position is damaged
 
 Most reasons are stored by workers, so they appear only after one has run.
@@ -87,35 +87,27 @@ func (a *app) listJournals(ctx context.Context, c *client.Client, g client.Group
 	if err := a.PrintResult(&totals, "%v\n", &totals); err != nil || g.Positions == "" {
 		return err
 	}
-	if err := a.warnOfMissingKeys(ctx, c, g, &totals); err != nil || totals.Stopped == 0 {
+	if err := a.warnUnlessActive(ctx, c, g.Positions); err != nil || totals.Stopped == 0 {
 		return err
 	}
 	if more := totals.Stopped - len(totals.stoppedNames); more > 0 {
 		totals.stoppedNames = append(totals.stoppedNames, fmt.Sprintf("and %d more", more))
 	}
 	return conditionFailed{fmt.Errorf("the group has stopped at %s\nTo see how it can continue, run: %s",
-		strings.Join(totals.stoppedNames, ", "), resumeLine(g))}
+		strings.Join(totals.stoppedNames, ", "), skipLine(g.Positions))}
 }
 
-// warnOfMissingKeys explains why positions or journals may be absent.
-func (a *app) warnOfMissingKeys(ctx context.Context, c *client.Client, g client.Group, totals *journalTotals) error {
-	if totals.hasOnlyPositions() {
-		a.warnOfUnknownJournals(g.Positions, g.Journals)
+// warnUnlessActive explains why a group has no positions, or does not advance.
+func (a *app) warnUnlessActive(ctx context.Context, c *client.Client, positions string) error {
+	g, err := readGroup(ctx, c, positions)
+	switch {
+	case err != nil:
+	case g == nil:
+		a.Warn(fmt.Sprintf("the group %q does not exist: check --positions for a typo, unless no worker has run yet", positions))
+	case g.State != keyformat.Active:
+		a.Warn(fmt.Sprintf("the group %q is %s, so its workers wait", positions, g.State))
 	}
-	if totals.Workers > 0 && totals.lacksPosition {
-		stored, err := hasStoredFolder(ctx, c, g.Positions)
-		if err != nil {
-			return err
-		}
-		if !stored {
-			a.Warn(keyformat.JournalsGone(g.Positions))
-			return nil
-		}
-	}
-	if totals.Journals > 0 && !totals.hasPosition {
-		a.warnOfUnknownGroup(g.Positions, g.Journals)
-	}
-	return nil
+	return err
 }
 
 // writeJournals writes a row for each journal, and adds it to totals.
@@ -153,7 +145,7 @@ func journalRow(g client.Group, j client.JournalStatus, first bool) string {
 	if g.Positions != "" {
 		position := "none"
 		if j.Position != nil {
-			position = j.Position.String()
+			position = fmt.Sprint(j.Position.Number)
 		}
 		header = "NAME\tLAST\tPOSITION\tBACKLOG\n"
 		row += fmt.Sprintf("\t%s\t%d", position, j.Backlog())
@@ -202,9 +194,7 @@ type groupTotals struct {
 	Stopped int   `json:"stopped"` // journals and folders that need an operator
 	Workers int   `json:"workers"`
 
-	stoppedNames  []string // the first ones
-	hasPosition   bool     // some journal has a position
-	lacksPosition bool     // some journal has a backlog and no position
+	stoppedNames []string // the first ones
 }
 
 func (t *journalTotals) add(j client.JournalStatus) {
@@ -218,8 +208,6 @@ func (t *journalTotals) add(j client.JournalStatus) {
 		return
 	}
 	t.Backlog += j.Backlog()
-	t.hasPosition = t.hasPosition || j.Position != nil
-	t.lacksPosition = t.lacksPosition || j.Position == nil && j.Backlog() > 0
 	switch {
 	case hasProblem(j, client.ProblemFailing):
 		t.Failing++
@@ -230,9 +218,6 @@ func (t *journalTotals) add(j client.JournalStatus) {
 		}
 	}
 }
-
-// hasOnlyPositions reports whether the group has positions, but none of its journals exists.
-func (t *journalTotals) hasOnlyPositions() bool { return t.hasPosition && t.Appended == 0 }
 
 func (t *journalTotals) String() string {
 	text := fmt.Sprintf("%s, %s appended", cli.Counted(t.Journals, "journal"), countedEntries(t.Appended))

@@ -209,7 +209,7 @@ func checkGroupReport(f *fleet.Fleet, c *client.Client, want *api.GroupReport) {
 	if !hasProblem(health, "group_behind") {
 		t.Errorf("health does not warn that the group is behind: %+v", health.Problems)
 	}
-	if err := c.ForgetGroup(t.Context(), positionsFolder); err != nil {
+	if err := c.DeleteGroup(t.Context(), positionsFolder); err != nil {
 		t.Fatal(err)
 	}
 	awaitGroups(0)

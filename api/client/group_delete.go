@@ -1,0 +1,106 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
+)
+
+// DeleteGroup deletes a consumer group: its positions, its problems, its definition and its report. Retention then no longer keeps entries
+// for it. Its journals and its effects stay. positions is Group.Positions, for which the token needs read and write. After an error, call it
+// again.
+//
+// Errors: *Error; ErrConditionFailed while workers run; ErrNotFound; ErrUpgradePending.
+func (c *Client) DeleteGroup(ctx context.Context, positions string) (err error) {
+	const op = "delete group"
+	ctx, o := c.observe(ctx, op, positions)
+	defer o.end(&err)
+	if err := c.deleteGroup(ctx, &Group{Positions: positions}); err != nil {
+		return failedAs(op, positions, err)
+	}
+	return nil
+}
+
+func (c *Client) deleteGroup(ctx context.Context, g *Group) error {
+	if err := checkFolder("the prefix of the positions", g.Positions); err != nil {
+		return err
+	}
+	d, err := c.beginDelete(ctx, g)
+	if err != nil {
+		return err
+	}
+	if err := c.deletePositions(ctx, g, d); err != nil {
+		return err
+	}
+	last := NewTxn(Managed(), ExactlyOnce()).IfVersion(g.definitionKey(), d.version)
+	if _, err := c.Transact(ctx, last.Delete(g.Positions+keyformat.GroupEnded).Delete(g.definitionKey())); err != nil {
+		return err
+	}
+	if err := c.change(ctx, "delete group", http.MethodDelete, c.groupTarget(g.Positions), nil); !errors.Is(err, ErrNotFound) {
+		return err
+	}
+	return nil
+}
+
+// beginDelete returns the definition in the state deleting. Workers that start later only wait, so they do not keep a delete from being
+// repeated.
+func (c *Client) beginDelete(ctx context.Context, g *Group) (definition, error) {
+	for {
+		item, err := c.Get(ctx, g.definitionKey())
+		if err != nil && !errors.Is(err, ErrNotFound) {
+			return definition{}, err
+		}
+		if _, exists, _ := keyformat.GroupAt(g.definitionKey(), item.ContentType, item.Value); !exists {
+			return definition{}, new(definition).whyNotActive(g.Positions)
+		}
+		d := definition{version: item.Version}
+		d.Definition, _ = keyformat.ParseDefinition(item.ContentType, item.Value) // a damaged group can be deleted too
+		if d.State == keyformat.Deleting {
+			return d, nil
+		}
+		workers, err := c.Workers(ctx, *g)
+		if err != nil {
+			return d, err
+		}
+		if workers > 0 {
+			return d, fmt.Errorf("%w: the group has workers: stop them first. One that was killed counts for about 10s", ErrConditionFailed)
+		}
+		d.State, d.From = keyformat.Deleting, ""
+		if err := c.storeDefinition(ctx, g, d); err != nil {
+			return d, err
+		}
+	}
+}
+
+// deletePositions deletes the positions and the problems. It leaves other keys below g.Positions, which may belong to anybody. Each batch
+// requires the definition's version, so a stalled call cannot damage a later group with the same name.
+func (c *Client) deletePositions(ctx context.Context, g *Group, d definition) error {
+	b, err := c.newBulk(ctx, "delete group")
+	if err != nil {
+		return err
+	}
+	b.managed = true
+	b.send = func(batch []bulkItem) error { return b.transact(ctx, append(batch, d.unchanged(g)), nil) }
+	keys := func(yield func(Item, error) bool) {
+		for item, err := range c.List(ctx, ListOptions{Prefix: g.Positions, PageSize: api.MaxListLimit}) {
+			if (err != nil || g.isPositionOrProblem(item)) && !yield(item, err) {
+				return
+			}
+		}
+	}
+	_, err = b.run(keys, func(item *Item) (bulkItem, error) { return bulkItem{op: deleteOp(item.Key)}, nil })
+	return err
+}
+
+func (g *Group) isPositionOrProblem(item Item) bool {
+	name, isProblem := strings.CutPrefix(strings.TrimPrefix(item.Key, g.Positions), problemsFolder)
+	_, notOld := ParseJournalPosition(string(item.Value))
+	isPosition := item.ContentType == keyformat.TypePosition || notOld == nil
+	return !strings.Contains(name, "/") && (isPosition || isProblem && json.Valid(item.Value))
+}

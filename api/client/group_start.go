@@ -1,0 +1,182 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
+	"github.com/ringkv/ringkv/internal/routine"
+)
+
+// errRedefined is returned when somebody else has changed the definition of a group during its start.
+var errRedefined = errors.New("the definition of the group has changed")
+
+// groupStart gives each journal of a starting group its position.
+type groupStart struct {
+	c          *Client
+	group      *Group
+	definition definition
+
+	mu     sync.Mutex       // guards before
+	before map[string]int64 // for fromNow: the counters before the first appends that the watch has shown, by name
+}
+
+// run scans the journals once, and writes the positions in batches by partition.
+func (s *groupStart) run(ctx context.Context) error {
+	b, err := s.c.newBulk(ctx, "create group")
+	if err != nil {
+		return err
+	}
+	if s.definition.From == fromNow {
+		watch, err := s.c.Watch(ctx, s.group.Journals)
+		if err != nil {
+			return err
+		}
+		defer watch.Close()
+		defer routine.Start(ctx, func(ctx context.Context) { s.noteAppends(ctx, watch) })()
+	}
+	b.send = func(batch []bulkItem) error {
+		return outlast(ctx, func(ctx context.Context) error { return s.write(ctx, b, batch) })
+	}
+	var current *JournalStatus // of the item that was yielded last
+	positions := func(yield func(Item, error) bool) {
+		scan := &groupScan{c: s.c, group: *s.group, visit: func(status JournalStatus) error {
+			if isFolder(status.Name) || status.isInvalid() || status.stored.isProtected() {
+				return nil
+			}
+			current = &status
+			if !yield(Item{Key: s.group.Positions + status.Name}, nil) {
+				return errEnough
+			}
+			return nil
+		}}
+		if err := outlast(ctx, scan.run); err != nil && !errors.Is(err, errEnough) {
+			yield(Item{}, err)
+		}
+	}
+	_, err = b.run(positions, func(item *Item) (bulkItem, error) {
+		return bulkItem{op: api.TxnOp{Key: []byte(item.Key)}, journal: current}, nil
+	})
+	return err
+}
+
+// noteAppends keeps a long start from passing over entries that are appended before the scan reaches their journal. It takes the
+// consecutive entries that end at a counter and have its version, because other puts of entries are no appends.
+func (s *groupStart) noteAppends(ctx context.Context, watch *Watcher) {
+	var counter Item
+	var first, last int64 // of the consecutive entries since that counter
+	before := make(map[string]int64)
+	s.mu.Lock()
+	s.before = before
+	s.mu.Unlock()
+	for len(before) < maxDueJournals {
+		change, err := watch.Next(ctx)
+		if err != nil {
+			return
+		}
+		number := entryNumber(counter.Key, change.Key)
+		if number == 0 || change.Version != counter.Version {
+			counter, last = Item{Key: change.Key, Value: change.Value, Version: change.Version}, -1
+			continue
+		}
+		if number != last+1 {
+			first = number
+		}
+		last = number
+		name := strings.TrimPrefix(counter.Key, s.group.Journals)
+		_, known := before[name]
+		if end, _ := counter.Int(); last == end && !known {
+			s.mu.Lock()
+			before[name] = first - 1
+			s.mu.Unlock()
+		}
+	}
+}
+
+// write stores the positions of a batch. It leaves out a journal that has got a position, or was deleted, since it was read.
+func (s *groupStart) write(ctx context.Context, b *bulk, batch []bulkItem) error {
+	writes := make([]*Txn, len(batch))
+	var reads errgroup.Group
+	reads.SetLimit(defaultConcurrency)
+	for i := range batch {
+		reads.Go(func() (err error) {
+			writes[i], err = s.plan(ctx, *batch[i].journal)
+			return err
+		})
+	}
+	if err := reads.Wait(); err != nil {
+		return err
+	}
+	for {
+		writes = slices.DeleteFunc(writes, func(write *Txn) bool { return write == nil })
+		if len(writes) == 0 {
+			return nil
+		}
+		items := []bulkItem{s.definition.unchanged(s.group)}
+		for _, write := range writes {
+			items = append(items, bulkItem{op: write.req.Then[0], when: write.req.If[0]}, bulkItem{when: write.req.If[1]})
+		}
+		err := b.transact(ctx, items, nil)
+		refused, ok := errors.AsType[*TxnFailedError](err)
+		if !ok {
+			return err
+		}
+		for _, f := range refused.Failed {
+			if f.Index == 0 {
+				return errRedefined
+			}
+			writes[(f.Index-1)/2] = nil
+		}
+	}
+}
+
+// plan returns the write of a journal's first position; nil if it gets none.
+func (s *groupStart) plan(ctx context.Context, status JournalStatus) (*Txn, error) {
+	status, err := s.c.confirmStatus(ctx, s.group, status)
+	switch {
+	case err != nil || status.absent() || status.isInvalid():
+		return nil, err
+	case status.Position != nil:
+		return s.c.convertPosition(ctx, s.group, status)
+	}
+	var oldest int64 // 0 if there is no entry
+	if !status.marked || s.definition.From == fromOldest {
+		oldest, err = s.c.oldestEntry(ctx, s.group.Journals+status.Name)
+	}
+	if err != nil || !status.marked && oldest == 0 { // it may be a balance
+		return nil, err
+	}
+	position := keyformat.Position{Number: status.Last, Journal: status.id}
+	switch s.definition.From {
+	case fromNow:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if before, appended := s.before[status.Name]; appended {
+			position.Number = min(before, status.Last)
+		}
+	case fromOldest:
+		if oldest > 0 {
+			position.Number = min(oldest-1, status.Last)
+		}
+	default:
+		position.Number = 0
+	}
+	return s.group.movePosition(status, position), nil
+}
+
+// oldestEntry returns the number of a journal's first entry that is left; 0 if there is none. Errors: *Error.
+func (c *Client) oldestEntry(ctx context.Context, key string) (int64, error) {
+	keys := entryRange(key, 1)
+	for item, err := range c.List(ctx, ListOptions{Prefix: keys.Prefix, Start: keys.Start, End: keys.End, KeysOnly: true, PageSize: 1}) {
+		if number := entryNumber(key, item.Key); err != nil || number > 0 {
+			return number, err
+		}
+	}
+	return 0, nil
+}
