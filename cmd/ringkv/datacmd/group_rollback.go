@@ -184,7 +184,7 @@ func (a *app) rollBack(ctx context.Context, c *client.Client, f *rollbackFlags) 
 	if err != nil {
 		return fmt.Errorf("%w\nThe rollback is not complete, and the group's workers may wait for it: run the command again", err)
 	}
-	return a.Printf("rolled back %q: %d entries to handle, %d lost\n", plan.Positions, count.Again, count.Lost)
+	return a.Printf("rolled back %q, with %s to handle; the state before is in %s\n", plan.Positions, entries(count.Again), f.backup.Name)
 }
 
 func describeRollback(p *rollback.Plan, backupPrefix, file string) string {
@@ -196,13 +196,20 @@ func describeRollback(p *rollback.Plan, backupPrefix, file string) string {
 	}
 	line(p.State == "", "creates the group; journals that began and were deleted since the source cannot be counted")
 	line(p.State == keyformat.RollingBack, "overrides a rollback that is not complete; only the backup of that one can undo it")
-	line(true, "sets the position in %s of %q, with %d entries to handle", cli.Counted(p.Count.Journals, "journal"), p.Journals, p.Count.Again)
+	line(true, "sets the position in %s of %q, with %s to handle", cli.Counted(p.Count.Journals, "journal"), p.Journals, entries(p.Count.Again))
 	line(len(p.Effects) > 0, "replaces %s below %q by %d", cli.Counted(p.EffectKeys, "key"), p.Effects, p.SourceEffectKeys)
 	line(p.Count.Changed > 0, `stops %s as changed, until "ringkv group skip"`, cli.Counted(p.Count.Changed, "journal"))
-	line(p.Count.Lost > 0, "loses the effects of %d entries that are gone", p.Count.Lost)
+	line(p.Count.Lost > 0, "loses the effects of %s, which the journals no longer have", entries(p.Count.Lost))
 	line(p.Count.Ahead > 0, `leaves %d of those to "ringkv group skip", because they follow entries that are left`, p.Count.Ahead)
 	line(p.Count.Uncounted, "loses the effects of journals that were deleted since, which cannot be counted")
 	line(backupPrefix == "", "first backs up the whole cluster to %s", file)
 	line(backupPrefix != "", "first backs up %q to %s", backupPrefix, file)
 	return fmt.Sprintf("the rollback of %q\n%s", p.Positions, &text)
+}
+
+func entries(n int64) string {
+	if n == 1 {
+		return "1 entry"
+	}
+	return fmt.Sprintf("%d entries", n)
 }
