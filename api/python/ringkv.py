@@ -4115,9 +4115,7 @@ class _Call:
             return f"{place}: {_quoted('key', key)}: {detail[detail.rfind('the patch would replace the array'):]}"
         state = f"has version {first['version']}" if first.get("version") else "does not exist"
         if first.get("code") == "exists":
-            state = ("is behind its journal. Appends may have used numbers again, and consumers skip entries below their positions: "
-                     "stop the writers, and let consumers handle those entries. Only then set it to the number of the highest entry, "
-                     "or save and delete the entries above it")
+            state = "is behind its journal, or absent: save and delete the entries above the counter, or append to another journal"
         return f"{place}: {first.get('code') or 'the condition does not hold'}; {_quoted('key', key)} {state}{more}"
 
 
@@ -4280,6 +4278,7 @@ def _batch_result(client: _Requester, op: _Op, result: Dict[str, Any], batch: _A
 _DEFINITION, _ENDED = "group/journals", "group/ended"  # keys below the positions of a group, as in the Go SDK
 _PROBLEMS, _LIVE = "problems/", "live/"  # folders there
 _WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
+_CREATOR = _WORKERS + "creator"  # the key of whoever writes the first positions. It is no member
 _GROUPS = "/v1/consumer-groups"
 _PROBED = 32  # entries that one request reads for their versions. Each may have a large value
 
@@ -4335,7 +4334,7 @@ class _Definition:
 
     @property
     def active(self) -> bool:
-        return bool(self.members["state"] == "active")
+        return bool(self.members["id"] and self.members["state"] == "active")
 
 
 class _GroupClient(_BatchClient, Protocol):
@@ -4369,11 +4368,11 @@ class _Group:
         return txn._do("put", self.positions + name, position.encode(), {"content_type": _POSITION_TYPE, "managed": True})
 
     def place(self, txn: Txn, status: _Status, position: str) -> Txn:
-        """Writes a first or a converted position. Workers of 0.9.0 may have left a problem, which belongs to no such position."""
-        counter_key, position_key, problem_key = self.keys(status.name)
+        """Writes a first or a converted position, unless the journal was deleted. It drops a problem that 0.9.0 has left."""
+        _, position_key, problem_key = self.keys(status.name)
         txn.if_version(position_key, _version(status.stored_position))
         if status.counter:
-            txn.if_exists(counter_key)
+            _if_same_journal(txn, status.counter)
         if status.stored_problem:
             txn.delete(problem_key)
         return self.put_position(txn, status.name, position)
@@ -4382,9 +4381,8 @@ class _Group:
         """The present form of positions of 0.9.0. A journal that a worker of 0.9.0 would stop as changed gets the id of no journal."""
         positions = []
         for status, version in zip(statuses, self.entry_versions([(status.name, status.handled) for status in statuses])):
-            replaced = status.old and status.handled and version and status.old.version not in (0, version)
-            changed = replaced or status.problem and status.problem.kind == "changed"
-            positions.append(f"{status.handled}@{'changed' if changed else status.id}")
+            replaced = version and status.entry_version not in (0, version)
+            positions.append(f"{status.handled}@{'changed' if replaced or status.has('changed') else status.id}")
         return positions
 
     def entry_versions(self, entries: Sequence[Tuple[str, int]]) -> Iterator[int]:
@@ -4416,11 +4414,11 @@ class _Group:
         if stored is None:
             return None
         try:
-            members = stored.json() if stored.content_type == _GROUP_TYPE else {"journals": _text(stored.value), "state": "active"}
+            members = stored.json() if stored.content_type == _GROUP_TYPE else {"journals": _text(stored.value)}
             members = {"id": "", "state": "", **members}
             journals = self.follow(members["journals"])
         except (ValueError, LookupError, TypeError, AttributeError):
-            raise InvalidRequestError(f'the definition of the group {self.positions!r} is damaged: run "ringkv group rollback"') from None
+            raise InvalidRequestError(f'the definition of the group {self.positions!r} is damaged: run "ringkv group delete"') from None
         if journals != _full(self.client._prefix, self.journals):
             raise self.other_folder(journals)
         return _Definition(stored.version, members)
@@ -4428,7 +4426,8 @@ class _Group:
     def other_folder(self, journals: bytes) -> InvalidRequestError:
         return InvalidRequestError(
             f"the group {self.positions!r} consumes the journals in {_text(journals.removeprefix(self.client._prefix))!r}, not those in "
-            f"{self.journals!r}: correct the folder, or give it positions of its own"
+            f"{self.journals!r}: correct the folder, or choose other positions. "
+            'If the group itself is wrong, run "ringkv group delete"'
         )
 
     # Finding journals
@@ -4471,7 +4470,7 @@ class _Group:
             return None, False
         problem = None
         for item in self.client.list(self.journals + folder, keys_only=True):
-            problem = problem or self.no_journal(folder)
+            problem = problem or self.no_journal(folder, item.key)
             if self.is_entry(item.key):
                 return problem, True
         return problem, False
@@ -4482,11 +4481,10 @@ class _Group:
         journal = raw.rpartition(b"/")[0]
         return _entry_number(journal, raw) > 0 and _has_tag(journal)
 
-    def no_journal(self, folder: str) -> JournalProblem:
+    def no_journal(self, folder: str, key: str) -> JournalProblem:
         error = InvalidRequestError(
-            f"{_quoted('the folder', self.journals + folder)} contains keys that belong to no journal directly below "
-            f"{self.journals!r:.80}. If journals lie one folder deeper, name that folder as their prefix. "
-            "The name of a journal must not contain a slash"
+            f"{_quoted('the key', key)} belongs to no journal directly below {self.journals!r:.80}, so the group does not consume it. "
+            "If journals lie one folder deeper, give that folder a group of its own. The name of a journal must not contain a slash"
         )
         return JournalProblem(folder, "invalid", str(error), error)
 
@@ -4499,48 +4497,58 @@ class _Status:
         self.counter, self.stored_position, self.stored_problem = counter, position, problem  # the problem may be of an earlier position
         self.id = _journal_id(counter) or "0"
         self.last = self.handled = 0  # the numbers of the counter and of the position
-        self.old: Optional[Position] = None  # the position, if it has the form of 0.9.0
+        self.old = position is not None and position.content_type != _POSITION_TYPE  # a worker of 0.9.0 has stored it
+        self.entry_version = 0  # in such a position
         self.problem: Optional[JournalProblem] = None
-        self.unstored = False  # problem says that the journal has changed, and no worker has stored that yet
+        self.unstored = False  # problem says that the journal has changed, and a worker must still store that
         self.unmarked = False  # problem says only that the counter is an ordinary number, in which the group has no position
         try:
             self.last = _Journal(group.client, "consume", group.journals + name, None).count(counter)
-            if position:
-                self._judge(position, self._decode(position))
-            elif counter and _journal_id(counter) is None:
+            if counter and not position and _journal_id(counter) is None:
                 self.unmarked = True
                 raise InvalidRequestError(f'{counter.key!r:.80} is no journal: if it should be, run "ringkv journal adopt"')
+            journal_id = self._decode(position) if position else self.id
         except InvalidRequestError as e:
             self.problem = JournalProblem(name, "invalid", str(e), e)
+            return
+        with contextlib.suppress(ValueError, LookupError, TypeError):
+            if problem and (stored := problem.json())["position"] == self.position_text():
+                self.problem = JournalProblem(name, stored["kind"], stored["reason"])
+        if position and not self.has("changed"):  # a stored stop holds, even if the counter reaches the position again
+            self._compare(journal_id)
 
     def _decode(self, position: Item) -> str:
         """Returns the id in the position."""
-        with contextlib.suppress(ValueError, LookupError, TypeError):
-            if self.stored_problem and (stored := self.stored_problem.json())["position"] == position.text:
-                self.problem = JournalProblem(self.name, stored["kind"], stored["reason"])
         if (found := re.fullmatch(rb"([0-9]{1,19})@(.+)", position.value)) and int(found[1]) <= _MAX_INT:
             self.handled = int(found[1])
             return _text(found[2])
         try:
-            self.old = Position.parse(position.value)
+            old = Position.parse(position.value)
         except InvalidRequestError:
-            raise InvalidRequestError(f"{_quoted('the key', position.key)} has the invalid position {position.value!r:.80}") from None
-        self.handled = self.old.number
+            raise InvalidRequestError(f'the position {position.value!r:.80} is damaged: set it with "ringkv group skip --to"') from None
+        self.handled, self.entry_version = old.number, old.version if old.number else 0
         return self.id
 
-    def _judge(self, position: Item, journal_id: str) -> None:
+    def _compare(self, journal_id: str) -> None:
         """Stops the journal unless it is the one that the position belongs to."""
-        if self.problem and self.problem.kind == "changed":  # that holds, even if the counter reaches the position again
-            return
-        if not self.counter and (self.handled or not self.old):
-            how = f"the counter is absent, but the position is {_text(position.value)}"
+        if journal_id == "changed":
+            how = f"the entries up to position {self.handled} may be others than those that the group has handled"
+        elif not self.counter:
+            how = f"its counter is absent, but the group has position {self.handled}"
         elif journal_id != self.id:
-            how = f"the position {_text(position.value)} belongs to another history of the journal, which has the id {self.id}"
+            how = f"it has the id {self.id}, but position {self.handled} belongs to a journal with the id {journal_id}"
         elif self.last < self.handled:
-            how = f"the counter is at {self.last}, below the position {_text(position.value)}"
+            how = f"its counter is {self.last}, below position {self.handled}"
         else:
             return
-        self.problem, self.unstored = JournalProblem(self.name, "changed", how, self.changed(how)), True
+        self.problem, self.unstored = JournalProblem(self.name, "changed", how, self.changed(how)), journal_id != "changed"
+
+    def position_text(self) -> str:
+        """Without a stored position, the group stands before entry 1 of this journal."""
+        return _text(self.stored_position.value) if self.stored_position else f"0@{self.id}"
+
+    def has(self, kind: str) -> bool:
+        return self.problem is not None and self.problem.kind == kind
 
     def changed(self, text: str) -> JournalChangedError:
         error = JournalChangedError(text)
@@ -4553,7 +4561,7 @@ class _Status:
 
     def is_journal(self) -> bool:
         """Whether the name is that of a journal, or was one when the group stored its position."""
-        return not self.problem or self.problem.kind != "invalid" or self.stored_position is not None
+        return not self.has("invalid") or self.stored_position is not None
 
 
 # -------------------------------------------------------------------------------------------------------------------------- _group_queue.py
@@ -4936,58 +4944,61 @@ _SORTED = 32_000  # journals that are sorted by partition at a time. Two such se
 _PLACERS = 8  # transactions that run at a time
 
 
+class _StartClient(_GroupClient, Protocol):
+    def put_ephemeral(self, key: Data, value: Data, *, ttl: Seconds) -> Ephemeral: ...
+
+    def watch(self, prefix: Data, *, initial: bool = False) -> Watch: ...
+
+
+def _beside(task: Callable[[], None]) -> threading.Thread:
+    """Runs task in a thread that has the caller's hook and interruption."""
+    thread = threading.Thread(target=contextvars.copy_context().run, args=(task,), name="ringkv consume", daemon=True)
+    thread.start()
+    return thread
+
+
 class _GroupStart:
     """What a worker asks of its group, and the steps that bring the definition there. Any worker may repeat or continue each step."""
 
-    def __init__(self, group: _Group, effects: Union[Data, Iterable[Data], None], from_first_left: bool, from_now: bool) -> None:
-        self._group, self._client, self._key = group, group.client, group.positions + _DEFINITION
+    def __init__(
+        self, client: _StartClient, group: _Group, effects: Union[Data, Iterable[Data], None], from_first_left: bool, from_now: bool,
+    ) -> None:
+        self._client, self._group, self._key = client, group, group.positions + _DEFINITION
         self._op = _quoted("consume", group.journals)
         if from_first_left and from_now:
             raise InvalidRequestError(f"{self._op}: from_first_left and from_now exclude each other")
         self._from = "now" if from_now else "oldest" if from_first_left else "first"
+        self._journals = self._path(group.journals)
         self._effects: Optional[List[str]] = None  # as paths
         if effects is not None:
-            prefixes = [effects] if isinstance(effects, (str, bytes)) else effects
-            self._effects = list(dict.fromkeys(self._effect_path(_text(_bytes(prefix, "a prefix in effects"))) for prefix in prefixes))
-        self._id = ""  # of the group, once it has been found
+            self._effects = [self._path(prefix) for prefix in ([effects] if isinstance(effects, (str, bytes)) else effects)]
+        self._before: Dict[str, int] = {}  # for "now": the counters before the first appends that the watch has shown, by name
 
-    def _effect_path(self, prefix: str) -> str:
+    def _path(self, given: Data) -> str:
+        """The form of a prefix in the definition."""
+        prefix = _text(_bytes(given, "a prefix in effects"))
         if not prefix:
             raise InvalidRequestError(f'{self._op}: a prefix in effects is empty: pass one such as "sum/", or [] if handle writes nothing')
         if prefix.startswith(self._group.positions):
             raise InvalidRequestError(f"{self._op}: the effects {prefix!r:.80} lie below the positions: keep them in separate folders")
-        return _utf8(self._group.path_to(prefix), "the path from the positions to the effects")
+        path = _utf8(self._group.path_to(prefix), "the path from the positions to")
+        if self._group.follow(path) != _full(self._client._prefix, prefix):
+            raise InvalidRequestError(f'{self._op}: the prefix {prefix!r:.80} must have no folder ".."')
+        return path
 
-    def settle(self, rows: Callable[[], Iterator[_Row]], stopped: Callable[[], bool]) -> Optional[_Definition]:
-        """Returns the definition once a worker has nothing more to do for it; None if it has stopped first."""
-        while not stopped():
-            definition = self._group.definition()
-            if self._id and not self.is_own(definition):
-                raise InvalidRequestError(f"{self._op}: the group {self._group.positions!r} was deleted")
-            self._id = definition.members["id"] if definition else ""
-            with contextlib.suppress(ConditionFailedError):  # another worker or an operator has changed the definition
-                if not definition or not self._id:
-                    self._begin(definition)
-                elif definition.members["state"] == "starting":
-                    self._finish(definition, rows(), stopped)
-                elif definition.active and not self.admits(definition):
-                    self._write(definition.version, {**definition.members, "effects": self._all_effects(definition)})
-                else:
-                    return definition
-        return None
-
-    def is_own(self, definition: Optional[_Definition]) -> bool:
-        return definition is not None and definition.members["id"] == self._id
-
-    def admits(self, definition: Optional[_Definition]) -> bool:
+    def admits(self, definition: _Definition) -> bool:
         """Whether the worker may handle entries: a rollback must know all its effects."""
-        if not definition or not definition.active or not self.is_own(definition):
-            return False
-        return self._effects is None or self._all_effects(definition) == definition.members.get("effects")
+        return definition.active and self._with_effects(definition.members) == definition.members
 
-    def _all_effects(self, definition: _Definition) -> List[str]:
-        known = definition.members.get("effects") or []
-        return known + [path for path in self._effects or () if path not in known]
+    def _with_effects(self, members: Dict[str, Any]) -> Dict[str, Any]:
+        """Adds those effects of the worker that the members of a definition do not cover."""
+        if self._effects is None:
+            return members
+        paths = list(members.get("effects") or ())
+        for path in self._effects:
+            if not self._group.follow(path).startswith(tuple(map(self._group.follow, paths))):
+                paths.append(path)
+        return {**members, "effects": paths}
 
     def check_writes(self, definition: _Definition, ops: Sequence[_Op]) -> None:
         """Raises unless a handler may do these. A worker that names no effects keeps to those of the definition."""
@@ -5002,24 +5013,34 @@ class _GroupStart:
             if effects is not None and not (own + key).startswith(effects):
                 raise ValueError(f"the handler writes {_text(key)!r:.80}, which is outside effects")
 
-    # The first step
+    # The definition
 
-    def _begin(self, old: Optional[_Definition]) -> None:
+    def define(self) -> None:
         """Writes the definition of a new group, or replaces that of 0.9.0."""
-        group = self._group
-        path = _utf8(group.path_to(group.journals), "the path from the positions to the journals")
-        if not old and (refusal := self._refusal()):
-            if group.definition():  # another worker has created the group meanwhile, and has written those keys
-                return
-            raise refusal
-        members: Dict[str, Any] = {"id": uuid.uuid4().hex, "journals": path, "state": "starting", "from": "first" if old else self._from}
-        if self._effects is not None:
-            members["effects"] = self._effects
-        self._write(old.version if old else 0, members)
-        if old:  # Workers of 0.9.0 scan when a member leaves. They then find a definition that is not theirs, and exit.
-            member = group.positions + _WORKERS + uuid.uuid4().hex
-            self._client.txn().put(member, "", ttl=1).commit()
-            self._client.txn().delete(member).commit()
+        while not (old := self._group.definition()) or not old.members["id"]:
+            refusal = None if old else self._refusal()
+            if refusal and not self._group.definition():  # otherwise another worker has created the group, and has written those keys
+                raise refusal
+            members = {"id": uuid.uuid4().hex, "journals": self._journals, "state": "starting", "from": "first" if old else self._from}
+            if not refusal:
+                self._write(old.version if old else 0, self._with_effects(members))
+
+    def activate(self, rows: Callable[[], Iterator[_Row]], ttl: float, ended: threading.Event) -> _Definition:
+        """Finishes a creation, or waits while another does, and adds the worker's effects. ttl is how long others wait if it dies."""
+        while (definition := self._group.definition()) and definition.members["id"]:
+            if ended.is_set():
+                return definition
+            if definition.members["state"] == "starting":
+                try:  # The delete of this key makes workers of 0.9.0 scan. They then find a definition that is not theirs, and exit.
+                    with self._client.put_ephemeral(self._group.positions + _CREATOR, "", ttl=ttl), self._noting_appends(definition):
+                        self._finish(definition, rows(), ended)
+                except ConditionFailedError:
+                    ended.wait(0.5)
+            elif definition.active and not self.admits(definition):
+                self._write(definition.version, self._with_effects(definition.members))
+            else:
+                return definition
+        raise InvalidRequestError(f"{self._op}: the group {self._group.positions!r} was deleted")
 
     def _refusal(self) -> Optional[InvalidRequestError]:
         """Says why a worker must not create the group: its journals lie deeper, or it would repeat the effects of an earlier group."""
@@ -5027,7 +5048,7 @@ class _GroupStart:
         for item in self._client.list(group.journals, start=group.journals + "\0", delimiter="/", keys_only=True):
             name = item.key[len(group.journals) :]
             if group.may_be_journal(name):
-                used = next(filter(self._has_keys, [group.positions, *self._effect_prefixes()]), None)
+                used = self._used_prefix()
                 return None if used is None else InvalidRequestError(
                     f'the group {group.positions!r} does not exist, but {used!r} has keys: check positions, or run "ringkv group create"'
                 )
@@ -5035,20 +5056,20 @@ class _GroupStart:
                 stray = group.examine_folder(name)[0]
         return InvalidRequestError(stray.reason) if stray else None
 
-    def _effect_prefixes(self) -> List[str]:
-        return [_text(self._group.follow(path).removeprefix(self._client._prefix)) for path in self._effects or ()]
-
-    def _has_keys(self, prefix: str) -> bool:
-        """Whether there are positions, or effects with this prefix."""
+    def _used_prefix(self) -> Optional[str]:
+        """The positions, or a prefix of the effects, if there are such keys."""
         positions = self._group.positions
-        if prefix == positions:
-            found = self._client.list(prefix, start=prefix + "\0", delimiter="/", keys_only=True)
-            return any(self._group.may_be_journal(item.key[len(prefix) :]) for item in found)
-        with contextlib.suppress(AccessDeniedError):  # a handler that only writes needs no permission to read
-            return any(not item.key.startswith(positions) for item in self._client.list(prefix, keys_only=True))
-        return False
+        if any(not item.folded for item in self._client.list(positions, delimiter="/", keys_only=True)):
+            return positions
+        for path in self._effects or ():
+            prefix = _text(self._group.follow(path).removeprefix(self._client._prefix))
+            with contextlib.suppress(AccessDeniedError):  # a handler that only writes needs no permission to read
+                if any(not item.key.startswith(positions) for item in self._client.list(prefix, keys_only=True)):
+                    return prefix
+        return None
 
     def _write(self, version: int, members: Dict[str, Any]) -> None:
+        """Replaces the definition, unless another worker or an operator has been faster."""
         txn = self._client.txn().if_version(self._key, version).put(self._key, json.dumps(members), content_type=_GROUP_TYPE)
         if members["state"] == "starting":  # an add to an absent key would leave it unprotected
             ended = self._group.positions + _ENDED
@@ -5057,6 +5078,8 @@ class _GroupStart:
         txn._managed = True
         try:
             txn._run(self._op, None, None)
+        except ConditionFailedError:
+            pass
         except InvalidRequestError as e:
             if e._where == "/managed":
                 raise _upgrade_pending(self._op) from None
@@ -5064,7 +5087,33 @@ class _GroupStart:
 
     # The positions
 
-    def _finish(self, definition: _Definition, rows: Iterator[_Row], stopped: Callable[[], bool]) -> None:
+    @contextlib.contextmanager
+    def _noting_appends(self, definition: _Definition) -> Iterator[None]:
+        """Keeps a creation from now from passing over entries that are appended before its scan reaches their journal."""
+        with contextlib.ExitStack() as stack:
+            if definition.members.get("from") == "now":
+                watch = stack.enter_context(self._client.watch(self._group.journals))
+                _beside(lambda: self._note_appends(watch))
+            yield
+        self._before = {}
+
+    def _note_appends(self, watch: Watch) -> None:
+        """An append has the consecutive entries that end at a counter, and have its version. Other puts of entries do not count."""
+        before, version = self._before, 0
+        puts: Dict[bytes, Optional[bytes]] = {}  # those with that version
+        with contextlib.suppress(Error):
+            for event in itertools.takewhile(lambda _: len(before) < _MAX_DUE, watch):
+                if event.version != version:
+                    puts, version = {}, event.version
+                key = _bytes(event.key, "key")
+                puts[key], journal = event.value, key.rpartition(b"/")[0]
+                number = _entry_number(journal, key)
+                if number and puts.get(journal) == b"%d" % number:
+                    while _entry_key(journal, number) in puts:
+                        number -= 1
+                    before.setdefault(_text(journal)[len(self._group.journals) :], number)
+
+    def _finish(self, definition: _Definition, rows: Iterator[_Row], ended: threading.Event) -> None:
         """Writes a position in every journal, and makes the group active. Threads write one set of journals while it lists the next."""
         batches: Deque[List[_Status]] = collections.deque()
         errors: List[BaseException] = []
@@ -5072,7 +5121,7 @@ class _GroupStart:
 
         def place() -> None:
             try:
-                while not errors and not stopped():
+                while not errors and not ended.is_set():
                     try:
                         batch = batches.popleft()
                     except IndexError:
@@ -5081,7 +5130,7 @@ class _GroupStart:
             except BaseException as e:
                 errors.append(e)
 
-        running = itertools.takewhile(lambda _: not errors and not stopped(), rows)
+        running = itertools.takewhile(lambda _: not errors and not ended.is_set(), rows)
         unplaced = filter(self._is_unplaced, (_Status(self._group, *row) for row in running if self._group.may_be_journal(row[0])))
         while True:
             statuses = list(itertools.islice(unplaced, _SORTED))
@@ -5091,12 +5140,10 @@ class _GroupStart:
                 break
             statuses.sort(key=lambda status: _ring_hash(_full(self._client._prefix, self._group.positions + status.name)))
             batches.extend(statuses[i : i + _PLACED] for i in range(0, len(statuses), _PLACED))
-            for _ in range(min(len(batches), _PLACERS)):
-                threads.append(threading.Thread(target=contextvars.copy_context().run, args=(place,), name="ringkv consume", daemon=True))
-                threads[-1].start()
+            threads += [_beside(place) for _ in range(min(len(batches), _PLACERS))]
         if errors:
             raise errors[0]
-        if not stopped():
+        if not ended.is_set():
             members = {name: value for name, value in definition.members.items() if name != "from"}
             self._write(definition.version, {**members, "state": "active"})
 
@@ -5104,14 +5151,15 @@ class _GroupStart:
         """Whether a journal may need a position, or has one of 0.9.0. Turns report the others that are invalid."""
         if len(_full(self._client._prefix, self._group.keys(status.name)[2])) > 1024:
             return False
-        if status.problem and status.problem.kind == "invalid":
+        if status.has("invalid"):
             return status.unmarked
-        if status.stored_position:
-            return status.old is not None and bool(status.counter or status.handled)
-        return status.counter is not None
+        return status.old if status.stored_position else status.counter is not None
 
     def _place(self, definition: _Definition, statuses: List[_Status]) -> None:
-        """Writes the positions of some journals in one transaction. If one has changed since it was listed, it reads all again."""
+        """Writes the positions of some journals in one transaction.
+
+        It leaves out a journal whose position has moved, which a turn converts. Otherwise a busy worker of 0.9.0 could fail each attempt.
+        """
         group = self._group
         while True:
             confirmed = (group.status(status.name) if status.unstored else status for status in statuses)
@@ -5126,10 +5174,11 @@ class _GroupStart:
                     txn._run(self._op, None, None)
                 return
             except ConditionFailedError as e:
-                if any(failure.key == self._key for failure in e.failed):
+                failed = {failure.key for failure in e.failed}
+                if self._key in failed:
                     raise
-            found = iter(self._client.get_many(key for status in statuses for key in group.keys(status.name)))
-            statuses = [_Status(group, status.name, *itertools.islice(found, 3)) for status in statuses]
+            unmoved = (status for status in statuses if group.positions + status.name not in failed)
+            statuses = [group.status(status.name) if group.journals + status.name in failed else status for status in unmoved]
 
     def _beginnings(self, definition: _Definition, statuses: Sequence[_Status]) -> List[str]:
         """The first position in each journal; "" for an unmarked number without entries, which may be a balance."""
@@ -5140,7 +5189,8 @@ class _GroupStart:
         positions = []
         for status in statuses:
             first = oldest.get(status.name, 1)
-            number = {"now": status.last, "oldest": first - 1 if first else status.last}.get(begin, 0)
+            now = min(self._before.get(status.name, status.last), status.last)
+            number = {"now": now, "oldest": first - 1 if first else status.last}.get(begin, 0)
             positions.append("" if status.unmarked and not first else f"{number}@{status.id}")
         return positions
 
@@ -5167,6 +5217,7 @@ class _TurnWorker(Protocol):
 
     group: _Group
     due: _DueJournals
+    admitted: threading.Event
     ended: threading.Event
     start: _GroupStart
     timeout: Optional[float]
@@ -5214,7 +5265,8 @@ class _JournalTurn:
             # The definition comes last. If it is active then, a rollback has either finished, or will still replace this position.
             definition = read.definition if read and status else group.definition()
             if not definition or not self._worker.start.admits(definition):
-                return "ignored"  # the worker scans when the definition has changed
+                self._worker.admitted.clear()
+                return "more"
             self._definition, status = definition, self._status
             if result := self._without_entries():
                 return result
@@ -5223,8 +5275,11 @@ class _JournalTurn:
             if entries is None:
                 follower = Follower(self._worker.client, self._key, status.at(), None, self._due.page)
                 entries, more = follower._page(), follower._behind
-        except (TrimmedError, JournalChangedError) as e:
-            return self._stop(e)
+        except JournalChangedError:  # since the status was read, so the next turn finds out what has happened
+            return "more"
+        except TrimmedError as e:
+            known = self._status.has("trimmed")
+            return self._rest(self._status.problem, True) if known else self._fail(self._problem("trimmed", e._reason, e))
         except InvalidRequestError as e:
             return self._rest(JournalProblem(self._name, "invalid", str(e), e), True)
         except _PASSING as e:
@@ -5239,9 +5294,9 @@ class _JournalTurn:
     def _without_entries(self) -> Optional[_TurnResult]:
         """Ends the turn if the status leaves nothing to handle. A stored "trimmed" does not, because the entry may have been restored."""
         group, status, problem = self._worker.group, self._status, self._status.problem
-        if not status.counter and (not status.stored_position or status.old and not status.handled):  # its entries are no journal
+        if not status.counter and not status.stored_position:  # its entries are no journal
             return "ignored"
-        if problem and problem.kind == "invalid":
+        if status.has("invalid"):
             return self._rest(problem, status.is_journal())
         if status.old:  # a worker of 0.9.0 has begun this journal during the adoption
             with contextlib.suppress(ConditionFailedError):
@@ -5300,7 +5355,8 @@ class _JournalTurn:
             self._worker.start.check_writes(self._definition, tx._then)
             if self._status.stored_problem:
                 tx.delete(self._problem_key)
-            return self._put_position(self._if_unmoved(tx), entries[self._tried - 1].number)
+            position = f"{entries[self._tried - 1].number}@{self._status.id}"
+            return self._worker.group.put_position(self._if_unmoved(tx), self._name, position)
 
         result = _within(None, lambda: self._worker.client.run_transaction(transaction, timeout=self._worker.timeout))._result
         self._status.handled = entries[self._tried - 1].number
@@ -5340,9 +5396,6 @@ class _JournalTurn:
             raise TimeoutError(f"handle has run for {took:.1f} s, but consume has timeout={limit:g}")
         return result
 
-    def _put_position(self, txn: Ops, number: int) -> Ops:
-        return self._worker.group.put_position(txn, self._name, f"{number}@{self._status.id}")
-
     def _if_unmoved(self, txn: Ops) -> Ops:
         """Adds what every write requires. The text of a position would not do, because a rollback may write the same one again.
 
@@ -5361,12 +5414,6 @@ class _JournalTurn:
 
     def _problem(self, kind: str, reason: str, error: Optional[Exception]) -> JournalProblem:
         return JournalProblem(self._name, kind, reason.partition("\n")[0][:1024], error)
-
-    def _stop(self, error: Union[TrimmedError, JournalChangedError]) -> _TurnResult:
-        kind, stored = "trimmed" if isinstance(error, TrimmedError) else "changed", self._status.problem
-        if stored and stored.kind == kind:
-            return self._rest(stored, True)
-        return self._fail(self._problem(kind, error._reason, error))
 
     def _fail(self, problem: JournalProblem) -> _TurnResult:
         """Stores and reports why the journal does not advance.
@@ -5392,17 +5439,12 @@ class _JournalTurn:
         return "failed"
 
     def _store(self, problem: JournalProblem, entry: int) -> None:
-        """Writes a problem, and the position that it belongs to if there is none. It replaces no problem that this turn has not seen."""
+        """Writes a problem for the present position. It replaces no problem that this turn has not seen."""
         status = self._status
         txn = self._if_unmoved(self._worker.client.txn()).if_version(self._problem_key, _version(status.stored_problem))
-        position = status.stored_position
-        if not position:
-            self._put_position(txn, 0)
-        fields = {"kind": problem.kind, "position": position.text if position else f"0@{status.id}", "reason": problem.reason}
+        fields = {"kind": problem.kind, "position": status.position_text(), "reason": problem.reason}
         text = json.dumps({**fields, "entry": entry} if entry else fields)
-        result = txn.put(self._problem_key, text, content_type="application/json").commit()
-        status.stored_position = position or result.get(0)
-        status.stored_problem = result.get(-1)
+        status.stored_problem = txn.put(self._problem_key, text, content_type="application/json").commit().get(0)
 
     def notice_slow_call(self) -> None:
         with self._lock:
@@ -5473,11 +5515,9 @@ class _Pacer:
         return True
 
 
-class _WorkerClient(_TurnClient, Protocol):
+class _WorkerClient(_TurnClient, _StartClient, Protocol):
     _name: str
     _workers: Set[_Worker]  # Closing the client ends these workers.
-
-    def watch(self, prefix: Data, *, initial: bool) -> Watch: ...
 
 
 class _Worker:
@@ -5510,14 +5550,15 @@ class _Worker:
         self.client, self.handle = client, handle
         self.timeout = None if timeout is None else _seconds(timeout)
         self.group = _Group(client, self.journals, self.positions)
-        self.start = _GroupStart(self.group, effects, from_first_left, from_now)
+        self.start = _GroupStart(client, self.group, effects, from_first_left, from_now)
+        self.admitted = threading.Event()  # turns and scans may begin, because the definition admits the worker
         self.ended = threading.Event()
         self._id = uuid.uuid4().hex
         self._max_lag = max(_MAX_LAG, _seconds(takeover)) if max_lag is None else _seconds(max_lag)
         self._interruption: Optional[_Interruption] = None  # All its threads obey that of the thread which calls run.
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
-        self._version = 0  # of the definition, as it was last read
+        self._scanned = 0  # the version of the last definition that has admitted the worker
         self._scan_advanced = 0.0  # when the scan that runs has begun, has found a name, or was reported as failing
         self._watches: Dict[str, Watch] = {}  # by prefix, those that run
         self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
@@ -5530,7 +5571,6 @@ class _Worker:
         self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
         self._view = ""  # names the members; workers agree on it if they divide the journals alike
         self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
-        self._inactive = math.inf  # since when the group is not active. That counts as lag, so health warns
 
     def run(self, stop: threading.Event) -> None:
         """Joins the group, starts the threads, and stays a member until it must stop."""
@@ -5548,8 +5588,7 @@ class _Worker:
         self.client._workers.add(self)
         joined = False
         try:
-            if self._reach_cluster(stop):
-                joined = self._outlast(lambda: self._settle(stop), stop, scans=True) and not stop.is_set() and not self.ended.is_set()
+            joined = self._define(stop)
             if joined and self._outlast(announce, stop):
                 self._start_threads(interval)
                 self._stay_member(lambda: announce(max(ttl, _SILENCE)), _Pacer(interval), stop)
@@ -5562,12 +5601,12 @@ class _Worker:
         if self._errors:
             raise self._errors[0]
 
-    def _reach_cluster(self, stop: threading.Event) -> bool:
-        """Sends a first request. That is retried only after a 429, so a wrong address fails."""
+    def _define(self, stop: threading.Event) -> bool:
+        """Creates or adopts the group if necessary. Its first request is retried only after a 429, so a wrong address fails."""
         while True:
             try:
                 self.group.definition()
-                return True
+                return self._outlast(self.start.define, stop, scans=True)
             except UnavailableError as e:
                 if e.code != "too_many_requests":
                     raise
@@ -5647,23 +5686,30 @@ class _Worker:
 
     # The definition
 
-    def _settle(self, stop: threading.Event) -> None:
-        """Reads the definition, and completes it. A new active one may follow a rollback, which no watch shows, so it requests a scan."""
-        definition = self.start.settle(lambda: self._rows(stop), lambda: stop.is_set() or self.ended.is_set())
-        if not definition:
-            return
-        with self._state:
-            if definition.active and self._version not in (0, definition.version):
-                self.request_scan(True)
-            self._version = definition.version
-            self._inactive = math.inf if definition.active else min(self._inactive, time.monotonic())
-        if time.monotonic() >= self._inactive + _STALL:
-            reason = f"the group is {definition.members['state']}, so its workers wait. If that command was interrupted, repeat it"
-            self.report(JournalProblem("", "failing", reason), once=True)
-
     def _follow_definition(self) -> None:
-        if not self.ended.wait(_REPORT if self._inactive == math.inf else 1.0):
-            self._settle(self.ended)
+        """Finishes the group's creation, and then follows its state. The watch runs meanwhile, so new entries need no scan.
+
+        A new version requests a scan, because a rollback may have moved any position back.
+        """
+        reported = self._scan_advanced = time.monotonic()
+        while not self.ended.is_set():
+            definition = self.start.activate(self._rows, self._ttl, self.ended)
+            if self.start.admits(definition):
+                if definition.version != self._scanned:
+                    self.request_scan(True)
+                self._scanned, reported = definition.version, time.monotonic()
+                self.admitted.set()
+            elif time.monotonic() >= reported + _STALL:
+                reported = time.monotonic()
+                reason = f"the group is {definition.members['state']}, so its workers wait. If a command was interrupted, repeat it"
+                self.report(JournalProblem("", "failing", reason))
+            self.ended.wait(_REPORT if self.start.admits(definition) else 1.0)
+
+    def _await_admission(self) -> bool:
+        """Returns False if the worker ends first."""
+        while not self.admitted.wait(_GLANCE) and not self.ended.is_set():
+            pass
+        return not self.ended.is_set()
 
     # Members
 
@@ -5708,6 +5754,8 @@ class _Worker:
         workers: Dict[str, Dict[str, Any]] = {}
         with self._watch(self.positions + _LIVE, True) as events:
             for event in events:
+                if event.key == self.positions + _CREATOR:
+                    continue
                 folder, _, name = event.key[len(self.positions) :].rpartition("/")
                 left = folder + "/" == _WORKERS and event.kind != "put"
                 if event.kind == "reset":
@@ -5757,7 +5805,7 @@ class _Worker:
         with self._state:
             view, phase = self._phase()
             oldest, failing, stopped = self.due.figures()
-            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._inactive), 0.0)
+            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since), 0.0)
         counts = {"lag_ms": int(1000 * lag), "max_lag_ms": int(1000 * self._max_lag), "workers": 1, "failing": failing, "stopped": stopped}
         return {**counts, "view": view, "phase": phase}
 
@@ -5819,7 +5867,7 @@ class _Worker:
         elif name and (number := _entry_number(journal, _bytes(event.key, "key"))) and _has_tag(self.client._prefix + journal):
             self.wake(name, number)
         else:
-            self.report(self.group.no_journal(name + "/"), once=True)
+            self.report(self.group.no_journal(name + "/", event.key), once=True)
             if self.group.is_entry(event.key):
                 self.wake(name + "/", 0)
 
@@ -5845,6 +5893,7 @@ class _Worker:
         interval = _SCAN
         while not self.ended.is_set():
             self._scan_due.wait(interval)
+            self._await_admission()
             with self._state:
                 self._scan_due.clear()
                 if self.ended.is_set() or self._others is None:  # the first state of the group requests another scan
@@ -5861,7 +5910,7 @@ class _Worker:
         with self._reporting:
             self._reported.clear()
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        for name, counter, position, problem in self._rows(self.ended):
+        for name, counter, position, problem in self._rows():
             if self.ended.is_set():
                 return
             journals = [earlier for earlier in journals if name.startswith(earlier)]
@@ -5870,17 +5919,17 @@ class _Worker:
             elif counter or self.group.may_be_journal(name):
                 journals.append(name)
                 end = counter and counter.value + b"@" + (_journal_id(counter) or "0").encode()
-                due = problem is not None or not position or position.value != end
+                due = problem is not None or not position or (position.value, position.content_type) != (end, _POSITION_TYPE)
             else:  # another key of the group
                 continue
             if due and self.owns(name):
                 self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
 
-    def _rows(self, stop: threading.Event) -> Iterator[_Row]:
+    def _rows(self) -> Iterator[_Row]:
         def advanced() -> None:
             self._scan_advanced = time.monotonic()
 
-        return self.group.rows(lambda error: self._pause_scan(error, stop), advanced)
+        return self.group.rows(lambda error: self._pause_scan(error, self.ended), advanced)
 
     def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
         """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
@@ -5892,7 +5941,7 @@ class _Worker:
     # Turns
 
     def _take_turn(self) -> None:
-        taken = self.due.take()
+        taken = self.due.take() if self._await_admission() else None
         if taken is None:
             return
         journal, read = taken
@@ -6309,7 +6358,7 @@ class _Query:
 
 _TRIM_STEP = 256  # entries that one transaction of trim deletes
 _RELIST = 16  # steps after which the groups are listed again, because no condition shows that one was created
-_PLANS = 10  # how often trim begins again after a change of the journal or its groups
+_PLANS = 5  # that a trim makes at most, while the journal or its groups change
 
 
 class _Retention(_Journal):
@@ -6340,9 +6389,9 @@ class _Retention(_Journal):
         while True:
             counter = self._read_counter_and_groups()
             last = self.count(counter)
-            if counter is None:
+            if counter is None or counter.text != str(last):  # nodes take "007" for no number, so no step could commit
                 raise InvalidRequestError(f"{self.op}: the journal does not exist: pass the key of its counter, such as ledger/{{7}}")
-            _if_same_journal(self._unchanged, counter)
+            _if_same_journal(self._unchanged, counter).if_number(self.key, min=last)
             needed, held_by = max(last, 1), None  # the first entry that a group needs
             for positions in self._groups:
                 if (first := max(self._status(positions, True).handled, 1)) < needed:
@@ -6450,7 +6499,7 @@ class _Retention(_Journal):
         problem = status.problem
         if problem and problem.kind == "invalid" and problem.error and not status.unmarked:
             raise problem.error
-        if exists and (problem and problem.kind == "changed" or status.old and group.converted([status])[0].endswith("@changed")):
+        if exists and (status.has("changed") or status.old and group.converted([status])[0].endswith("@changed")):
             how = problem.reason if problem and problem.kind == "changed" else f"entry {status.handled} was replaced"
             raise status.changed(f'{self.op}: the journal has changed for the group {positions!r}: {how}. First run "ringkv group skip"')
         return status
@@ -7165,6 +7214,7 @@ class Client:
         The first worker creates the group. It begins at entry 1, with from_first_left at the oldest entry that is left, and with
         from_now after the last one. Later journals begin at entry 1. If there are journals, and positions or effects exist already, it
         raises instead, and only "ringkv group create" creates the group. Workers wait during a rollback, and raise after a delete.
+        from_now is certain to handle an entry only if the group was active before the append.
 
         If handle raises an Exception, its journal waits, and retries with pauses that grow to a minute. If its next entry is missing, it
         stops until that is restored, or until "ringkv group skip". All other journals go on. on_problem gets the reason, one call at a

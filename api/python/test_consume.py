@@ -154,7 +154,8 @@ class TestConsume(GroupTest):
         for name in ("{trimmed}", "{restored}", "{ahead}", "{other}", "{good}"):
             self.append(name, "cd")
         self.kv.txn().delete(f"j/{{trimmed}}/{1:019}").delete(f"j/{{restored}}/{1:019}").commit()
-        self.place("{ahead}", 3).put("at/{gone}", "3@0").put("at/{other}", "1@0").commit()
+        kind = {"content_type": ringkv._POSITION_TYPE}
+        self.place("{ahead}", 3).put("at/{gone}", "3@0", **kind).put("at/{other}", "1@0", **kind).commit()
         self.kv.put_many({"at/{bad}": "x", "j/{text}": "x", "j/untagged": "1", "j/{balance}": "150", "j/deeper/{1}": "1"})
         worker = self.start(handle)
         stopped = {"{trimmed}": "trimmed", "{restored}": "trimmed", **dict.fromkeys(["{gone}", "{ahead}", "{other}"], "changed")}
@@ -163,7 +164,7 @@ class TestConsume(GroupTest):
         self.await_seen({"{fails}": "a", "{good}": "cd"})
         stored, positions = {name: json.loads(text) for name, text in self.values("at/problems/").items()}, self.values("at/")
         self.assertEqual(stored["{fails}"], {"kind": "failing", "position": positions["{fails}"], "reason": "entry 2: KeyError: 'no such account'"})
-        self.assertEqual({name: stored[name]["position"] for name in stopped}, {name: positions[name] for name in stopped})
+        self.assertEqual(stored["{trimmed}"]["position"], "0@" + ringkv._journal_id(self.kv.get("j/{trimmed}")))
         self.assertEqual({p.name for p in self.problems if p.stopped}, set(stopped))
 
         self.append("{gone}", "wxyz")  # both pass their positions
@@ -217,6 +218,7 @@ class TestConsume(GroupTest):
         self.await_seen(dict.fromkeys(names, "ab"))
 
     def test_key_of_a_worker_is_renewed(self):
+        self.define()
         with self.kv.watch("at/live/workers/") as events:
             self.start(takeover=3)
             puts = (event for event in iter(lambda: events.poll(PATIENCE), None) if event.kind == "put")
@@ -289,6 +291,7 @@ class TestConsume(GroupTest):
             self.await_seen({"{1}": "!", "{2}": "!", "{3}": "a"})
 
     def test_worker_that_cannot_watch_lets_its_key_expire(self):
+        self.define()
         refusal = ringkv.UnavailableError("too many watches")
         with self.kv.watch("at/live/workers/") as events, mock.patch.object(self.kv, "watch", side_effect=refusal):
             with self.assertLogs("ringkv") as logs:
@@ -340,6 +343,7 @@ class TestConsume(GroupTest):
             ("max_lag must be from takeover", {"max_lag": 14}), ("one folder deeper", {}),
             ("exclude each other", {"from_now": True, "from_first_left": True}), ("effects is empty", {"effects": ""}),
             ("below the positions", {"effects": ["at/sum/"]}), ("UTF-8", {"effects": [b"\xff/"]}), ("UTF-8", {"journals": "\udcff/"}),
+            ('no folder ".."', {"effects": ["../sum/"]}),
         ):
             with self.subTest(options), self.assertRaisesRegex(ringkv.InvalidRequestError, text):
                 self.start(**options).result(PATIENCE)
@@ -494,7 +498,7 @@ class TestRetention(GroupTest):
         self.kv.put_many({"at/{7}": "4@0", "at/problems/{7}": '{"kind": "changed", "position": "4@0", "reason": "reset"}'})
         refused(ringkv.JournalChangedError, "reset")
         self.kv.put("at/{7}", "4")
-        refused(ringkv.InvalidRequestError, "invalid position")
+        refused(ringkv.InvalidRequestError, "is damaged")
         self.assertEqual(self.kv.count(KEY + "/"), 5)
 
     def trim_beside(self, change):

@@ -99,7 +99,7 @@ class TestStalls(CommandTest):
         for name in names:
             self.append(name, "ab")
         self.define()
-        self.place("{0}", 1).put("at/{1}", "1@other").commit()
+        self.place("{0}", 1).put("at/{1}", "1@other", content_type=ringkv._POSITION_TYPE).commit()
         self.kv.delete(f"j/{{2}}/{2:019}")
         with mock.patch.object(ringkv, "_SHARED_READ", PATIENCE), mock.patch.object(ringkv, "Follower", wraps=ringkv.Follower) as listings:
             self.start(concurrency=1)

@@ -5,7 +5,6 @@
 import json
 import os
 import tempfile
-import threading
 import unittest
 from unittest import mock
 
@@ -54,6 +53,31 @@ class TestCreation(DefinitionTest):
             self.append(name, "cd")
         self.start(from_now=True)
         self.await_seen({"{1}": "cd", "{2}": "cd", "{later}": "cd"})
+
+    def test_from_now_keeps_the_appends_during_the_creation(self):
+        def late(start, *args):
+            self.kv.txn().append("j/{1}", "c").touch(f"j/{{1}}/{1:019}").append("j/{1}-new", "e").append("j/{1}", "d").commit()
+            self.append("{1}", "f")
+            eventually("the watch has shown them", lambda: len(start._before) == 2)
+            finish(start, *args)
+
+        finish = ringkv._GroupStart._finish
+        self.append("{1}", "ab")
+        with mock.patch.object(ringkv._GroupStart, "_finish", late):
+            self.start(from_now=True)
+            self.await_seen({"{1}": "cdf", "{1}-new": "e"})
+
+    def test_worker_waits_for_another_creator_which_is_no_member(self):
+        names = [f"{{{i}}}" for i in range(20)]
+        for name in names:
+            self.append(name, "a")
+        self.kv.put("at/live/workers/creator", "")
+        with mock.patch.object(self.kv, "put_ephemeral", wraps=self.kv.put_ephemeral) as claim:
+            self.start()
+            eventually("it has tried twice", lambda: claim.call_count > 1)
+        self.assertEqual((self.values("at/"), self.group().state), ({}, "starting"))
+        self.define(state="active")
+        self.await_seen(dict.fromkeys(names, "a"))
 
     def test_from_first_left_holds_only_for_the_creation(self):
         for name in ("{whole}", "{trimmed}", "{emptied}"):
@@ -155,15 +179,29 @@ class TestAdoption(DefinitionTest):
             "at/problems/{stopped}": json.dumps({"kind": "changed", "position": "1.0", "reason": "reset"}),
             "j/{emptied}": "2", "at/{emptied}": "2.0", "at/problems/{emptied}": '{"emptied":true}', "seen/{1}": "a",
         })
-        with self.kv.watch("at/live/workers/") as members:
+        with self.kv.watch(key="at/live/workers/creator") as members:
             self.start(from_now=True, effects="seen/")
-            self.assertEqual([members.poll(PATIENCE).kind == "put" for _ in range(2)], [True, False], "a member joins and leaves")
+            self.assertIn("delete", (event.kind for event in iter(lambda: members.poll(PATIENCE), None)), "old workers must scan")
         self.await_seen({"{1}": "ab", "{any}": "b", "{start}": "ab", "{none}": "ab"})
         changed = {"{replaced}": "1@changed", "{stopped}": "1@changed", "{ahead}": "3@changed", "{gone}": "2@changed"}
         self.await_problems(dict.fromkeys(changed, "changed"))
         self.assertEqual(self.values("at/"), {**changed, **dict.fromkeys(["{1}", "{any}", "{start}", "{none}", "{emptied}"], "2@0")})
         self.assertEqual({item.content_type for item in self.kv.list("at/{")}, {ringkv._POSITION_TYPE})
-        self.assertEqual(self.values("at/problems/").keys(), changed.keys())
+        self.assertEqual(self.values("at/problems/"), {})
+
+    def test_busy_old_worker_does_not_hold_up_the_adoption(self):
+        def overtaken(group, statuses):
+            if self.group().state == "starting":
+                self.kv.put("at/{1}", "1.0")
+            return converted(group, statuses)
+
+        converted = ringkv._Group.converted
+        self.old_journal("{1}", "ab")
+        self.old_journal("{2}", "ab")
+        self.kv.put_many({"at/group/journals": "../j/", "at/{1}": "start"})
+        with mock.patch.object(ringkv._Group, "converted", overtaken):
+            self.start()
+            self.await_seen({"{1}": "b", "{2}": "ab"})
 
     def test_turn_converts_a_position_that_an_old_worker_has_written_late(self):
         self.define()
@@ -213,9 +251,9 @@ class TestEffects(DefinitionTest):
 
     def test_workers_add_their_effects_and_others_keep_to_them(self):
         self.append("{1}", "a")
-        for effects, want in ((None, None), ("seen/", ["seen/"]), (["more/"], ["seen/", "more/"])):
+        for effects, want in ((None, None), ("seen/", ["seen/"]), (["seen/{", "more/"], ["seen/", "more/"])):
             worker = self.start(effects=effects)
-            eventually("it has joined", lambda: self.values("at/live/workers/"))
+            eventually("it may handle entries", lambda: any(w.admitted.is_set() for w in list(self.kv._workers)))
             self.await_seen({"{1}": "a"})
             worker.stop.set()
             worker.result(PATIENCE)
@@ -234,29 +272,33 @@ class TestEffects(DefinitionTest):
 
 
 class TestOperations(DefinitionTest):
-    def test_workers_wait_unless_the_group_is_active(self):
-        """The worker has read an active definition, and does not read it again by itself. Most journals share their reads."""
-        names, release, follow = [f"{{{i}}}" for i in range(12)], threading.Event(), ringkv._Worker._follow_definition
-        self.addCleanup(release.set)
-        with mock.patch.object(ringkv._Worker, "_follow_definition", lambda worker: release.wait() and follow(worker)):
-            self.append("{0}", "a")
+    def test_turns_wait_unless_the_group_is_active(self):
+        """The worker does not read the definition again by itself. The first turn reads alone, and the second shares its reads."""
+        names = [f"{{{i}}}" for i in range(12)]
+        self.append("{0}", "a")
+        with mock.patch.object(ringkv, "_REPORT", 10 * PATIENCE):
             self.start(concurrency=1)
             self.await_seen({"{0}": "a"})
         [worker] = self.kv._workers
         self.define(state="rolling_back")
-        with mock.patch.object(worker.due, "finish", wraps=worker.due.finish) as finish:
-            appends = self.kv.txn()
-            for name in names:
-                appends.append("j/" + name, "b")
-            appends.commit()
-            eventually("each has had a turn", lambda: {call.args[0].name for call in finish.call_args_list} == set(names))
-        self.assertEqual(self.values("seen/"), {"{0}": "a"})
+        for woken in (names[:1], names[1:]):
+            for name in woken:
+                self.append(name, "b")
+            eventually("the journals are due", lambda: worker.due._journals.keys() >= set(woken))
+            worker.admitted.set()
+            eventually("a turn has found the state", lambda: not worker.admitted.is_set())
+            self.assertEqual(self.values("seen/"), {"{0}": "a"})
+
+    def test_worker_says_why_it_waits_and_then_goes_on(self):
+        self.append("{1}", "a")
+        self.define(state="rolling_back")
         with mock.patch.object(ringkv, "_STALL", 0.3):
-            release.set()
+            self.start(effects="seen/")
             self.await_problems({"": "failing"})
         self.assertIn("rolling_back", self.problems[0].reason)
+        self.assertEqual((self.group().effects, self.values("seen/")), (None, {}))
         self.define(state="active")
-        self.await_seen({**dict.fromkeys(names, "b"), "{0}": "ab"})
+        self.await_seen({"{1}": "a"})
 
     def test_rollback_beside_workers(self):
         names, calls = [f"{{{i}}}" for i in range(10)], []
@@ -278,11 +320,10 @@ class TestOperations(DefinitionTest):
         self.assertEqual(({entry.text for entry in calls}, self.problems), ({"b"}, []))
 
     def test_worker_ends_when_its_group_is_gone(self):
-        for change in (lambda: self.define(id="another"), lambda: self.managed().delete("at/group/journals").commit()):
-            worker = self.start()
-            eventually("it has joined", lambda: self.values("at/live/workers/"))
-            change()
-            self.assertRaisesRegex(ringkv.InvalidRequestError, "'at/' was deleted", worker.result, PATIENCE)
+        worker = self.start()
+        self.await_active()
+        self.managed().delete("at/group/journals").commit()
+        self.assertRaisesRegex(ringkv.InvalidRequestError, "'at/' was deleted", worker.result, PATIENCE)
         self.assertIsNone(self.group())
 
     def test_every_worker_reports(self):

@@ -52,7 +52,7 @@ CALLS = {
     "Client.touch": lambda kv: kv.touch("k"),
     "Client.add": lambda kv: kv.add("k"),
     "Client.patch": lambda kv: kv.patch("doc", {}),
-    "Client.append": lambda kv: kv.append("{j}", "x"),
+    "Client.append": lambda kv: kv.append("{new}", "x"),
     "Client.follow": lambda kv: kv.follow("{j}").close(),
     "Client.entries": lambda kv: list(kv.entries("{j}")),
     "Client.seek": lambda kv: kv.seek("{j}", "at", timedelta(days=1)),

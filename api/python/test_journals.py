@@ -80,7 +80,7 @@ class TestFields(ConfinedTest):
         self.kv.put_many({"{7}text": "text", entry_key(1): "old"})
         self.assertRaises(ringkv.NotJSONError, self.kv.patch, "{7}text", {})
         self.assertRaises(ringkv.NotJSONError, self.kv.append, KEY, {}, include={"t": "{7}text"})
-        self.assertRaisesRegex(ringkv.ConditionFailedError, "exists; .* highest entry", self.kv.append, KEY, "new")
+        self.assertRaisesRegex(ringkv.ConditionFailedError, "exists; .* entries above the counter", self.kv.append, KEY, "new")
 
     def test_bad_input(self) -> None:
         kv: Any = self.kv

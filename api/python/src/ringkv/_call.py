@@ -233,7 +233,5 @@ class _Call:
             return f"{place}: {_quoted('key', key)}: {detail[detail.rfind('the patch would replace the array'):]}"
         state = f"has version {first['version']}" if first.get("version") else "does not exist"
         if first.get("code") == "exists":
-            state = ("is behind its journal. Appends may have used numbers again, and consumers skip entries below their positions: "
-                     "stop the writers, and let consumers handle those entries. Only then set it to the number of the highest entry, "
-                     "or save and delete the entries above it")
+            state = "is behind its journal, or absent: save and delete the entries above the counter, or append to another journal"
         return f"{place}: {first.get('code') or 'the condition does not hold'}; {_quoted('key', key)} {state}{more}"

@@ -554,6 +554,7 @@ class Client:
         The first worker creates the group. It begins at entry 1, with from_first_left at the oldest entry that is left, and with
         from_now after the last one. Later journals begin at entry 1. If there are journals, and positions or effects exist already, it
         raises instead, and only "ringkv group create" creates the group. Workers wait during a rollback, and raise after a delete.
+        from_now is certain to handle an entry only if the group was active before the append.
 
         If handle raises an Exception, its journal waits, and retries with pauses that grow to a minute. If its next entry is missing, it
         stops until that is restored, or until "ringkv group skip". All other journals go on. on_problem gets the reason, one call at a

@@ -23,6 +23,7 @@ from ._values import ConsumerGroup, Item, JournalProblem, Position, _version
 _DEFINITION, _ENDED = "group/journals", "group/ended"  # keys below the positions of a group, as in the Go SDK
 _PROBLEMS, _LIVE = "problems/", "live/"  # folders there
 _WORKERS, _RESUMED = _LIVE + "workers/", _LIVE + "resumed/"
+_CREATOR = _WORKERS + "creator"  # the key of whoever writes the first positions. It is no member
 _GROUPS = "/v1/consumer-groups"
 _PROBED = 32  # entries that one request reads for their versions. Each may have a large value
 
@@ -78,7 +79,7 @@ class _Definition:
 
     @property
     def active(self) -> bool:
-        return bool(self.members["state"] == "active")
+        return bool(self.members["id"] and self.members["state"] == "active")
 
 
 class _GroupClient(_BatchClient, Protocol):
@@ -112,11 +113,11 @@ class _Group:
         return txn._do("put", self.positions + name, position.encode(), {"content_type": _POSITION_TYPE, "managed": True})
 
     def place(self, txn: Txn, status: _Status, position: str) -> Txn:
-        """Writes a first or a converted position. Workers of 0.9.0 may have left a problem, which belongs to no such position."""
-        counter_key, position_key, problem_key = self.keys(status.name)
+        """Writes a first or a converted position, unless the journal was deleted. It drops a problem that 0.9.0 has left."""
+        _, position_key, problem_key = self.keys(status.name)
         txn.if_version(position_key, _version(status.stored_position))
         if status.counter:
-            txn.if_exists(counter_key)
+            _if_same_journal(txn, status.counter)
         if status.stored_problem:
             txn.delete(problem_key)
         return self.put_position(txn, status.name, position)
@@ -125,9 +126,8 @@ class _Group:
         """The present form of positions of 0.9.0. A journal that a worker of 0.9.0 would stop as changed gets the id of no journal."""
         positions = []
         for status, version in zip(statuses, self.entry_versions([(status.name, status.handled) for status in statuses])):
-            replaced = status.old and status.handled and version and status.old.version not in (0, version)
-            changed = replaced or status.problem and status.problem.kind == "changed"
-            positions.append(f"{status.handled}@{'changed' if changed else status.id}")
+            replaced = version and status.entry_version not in (0, version)
+            positions.append(f"{status.handled}@{'changed' if replaced or status.has('changed') else status.id}")
         return positions
 
     def entry_versions(self, entries: Sequence[Tuple[str, int]]) -> Iterator[int]:
@@ -159,11 +159,11 @@ class _Group:
         if stored is None:
             return None
         try:
-            members = stored.json() if stored.content_type == _GROUP_TYPE else {"journals": _text(stored.value), "state": "active"}
+            members = stored.json() if stored.content_type == _GROUP_TYPE else {"journals": _text(stored.value)}
             members = {"id": "", "state": "", **members}
             journals = self.follow(members["journals"])
         except (ValueError, LookupError, TypeError, AttributeError):
-            raise InvalidRequestError(f'the definition of the group {self.positions!r} is damaged: run "ringkv group rollback"') from None
+            raise InvalidRequestError(f'the definition of the group {self.positions!r} is damaged: run "ringkv group delete"') from None
         if journals != _full(self.client._prefix, self.journals):
             raise self.other_folder(journals)
         return _Definition(stored.version, members)
@@ -171,7 +171,8 @@ class _Group:
     def other_folder(self, journals: bytes) -> InvalidRequestError:
         return InvalidRequestError(
             f"the group {self.positions!r} consumes the journals in {_text(journals.removeprefix(self.client._prefix))!r}, not those in "
-            f"{self.journals!r}: correct the folder, or give it positions of its own"
+            f"{self.journals!r}: correct the folder, or choose other positions. "
+            'If the group itself is wrong, run "ringkv group delete"'
         )
 
     # Finding journals
@@ -214,7 +215,7 @@ class _Group:
             return None, False
         problem = None
         for item in self.client.list(self.journals + folder, keys_only=True):
-            problem = problem or self.no_journal(folder)
+            problem = problem or self.no_journal(folder, item.key)
             if self.is_entry(item.key):
                 return problem, True
         return problem, False
@@ -225,11 +226,10 @@ class _Group:
         journal = raw.rpartition(b"/")[0]
         return _entry_number(journal, raw) > 0 and _has_tag(journal)
 
-    def no_journal(self, folder: str) -> JournalProblem:
+    def no_journal(self, folder: str, key: str) -> JournalProblem:
         error = InvalidRequestError(
-            f"{_quoted('the folder', self.journals + folder)} contains keys that belong to no journal directly below "
-            f"{self.journals!r:.80}. If journals lie one folder deeper, name that folder as their prefix. "
-            "The name of a journal must not contain a slash"
+            f"{_quoted('the key', key)} belongs to no journal directly below {self.journals!r:.80}, so the group does not consume it. "
+            "If journals lie one folder deeper, give that folder a group of its own. The name of a journal must not contain a slash"
         )
         return JournalProblem(folder, "invalid", str(error), error)
 
@@ -242,48 +242,58 @@ class _Status:
         self.counter, self.stored_position, self.stored_problem = counter, position, problem  # the problem may be of an earlier position
         self.id = _journal_id(counter) or "0"
         self.last = self.handled = 0  # the numbers of the counter and of the position
-        self.old: Optional[Position] = None  # the position, if it has the form of 0.9.0
+        self.old = position is not None and position.content_type != _POSITION_TYPE  # a worker of 0.9.0 has stored it
+        self.entry_version = 0  # in such a position
         self.problem: Optional[JournalProblem] = None
-        self.unstored = False  # problem says that the journal has changed, and no worker has stored that yet
+        self.unstored = False  # problem says that the journal has changed, and a worker must still store that
         self.unmarked = False  # problem says only that the counter is an ordinary number, in which the group has no position
         try:
             self.last = _Journal(group.client, "consume", group.journals + name, None).count(counter)
-            if position:
-                self._judge(position, self._decode(position))
-            elif counter and _journal_id(counter) is None:
+            if counter and not position and _journal_id(counter) is None:
                 self.unmarked = True
                 raise InvalidRequestError(f'{counter.key!r:.80} is no journal: if it should be, run "ringkv journal adopt"')
+            journal_id = self._decode(position) if position else self.id
         except InvalidRequestError as e:
             self.problem = JournalProblem(name, "invalid", str(e), e)
+            return
+        with contextlib.suppress(ValueError, LookupError, TypeError):
+            if problem and (stored := problem.json())["position"] == self.position_text():
+                self.problem = JournalProblem(name, stored["kind"], stored["reason"])
+        if position and not self.has("changed"):  # a stored stop holds, even if the counter reaches the position again
+            self._compare(journal_id)
 
     def _decode(self, position: Item) -> str:
         """Returns the id in the position."""
-        with contextlib.suppress(ValueError, LookupError, TypeError):
-            if self.stored_problem and (stored := self.stored_problem.json())["position"] == position.text:
-                self.problem = JournalProblem(self.name, stored["kind"], stored["reason"])
         if (found := re.fullmatch(rb"([0-9]{1,19})@(.+)", position.value)) and int(found[1]) <= _MAX_INT:
             self.handled = int(found[1])
             return _text(found[2])
         try:
-            self.old = Position.parse(position.value)
+            old = Position.parse(position.value)
         except InvalidRequestError:
-            raise InvalidRequestError(f"{_quoted('the key', position.key)} has the invalid position {position.value!r:.80}") from None
-        self.handled = self.old.number
+            raise InvalidRequestError(f'the position {position.value!r:.80} is damaged: set it with "ringkv group skip --to"') from None
+        self.handled, self.entry_version = old.number, old.version if old.number else 0
         return self.id
 
-    def _judge(self, position: Item, journal_id: str) -> None:
+    def _compare(self, journal_id: str) -> None:
         """Stops the journal unless it is the one that the position belongs to."""
-        if self.problem and self.problem.kind == "changed":  # that holds, even if the counter reaches the position again
-            return
-        if not self.counter and (self.handled or not self.old):
-            how = f"the counter is absent, but the position is {_text(position.value)}"
+        if journal_id == "changed":
+            how = f"the entries up to position {self.handled} may be others than those that the group has handled"
+        elif not self.counter:
+            how = f"its counter is absent, but the group has position {self.handled}"
         elif journal_id != self.id:
-            how = f"the position {_text(position.value)} belongs to another history of the journal, which has the id {self.id}"
+            how = f"it has the id {self.id}, but position {self.handled} belongs to a journal with the id {journal_id}"
         elif self.last < self.handled:
-            how = f"the counter is at {self.last}, below the position {_text(position.value)}"
+            how = f"its counter is {self.last}, below position {self.handled}"
         else:
             return
-        self.problem, self.unstored = JournalProblem(self.name, "changed", how, self.changed(how)), True
+        self.problem, self.unstored = JournalProblem(self.name, "changed", how, self.changed(how)), journal_id != "changed"
+
+    def position_text(self) -> str:
+        """Without a stored position, the group stands before entry 1 of this journal."""
+        return _text(self.stored_position.value) if self.stored_position else f"0@{self.id}"
+
+    def has(self, kind: str) -> bool:
+        return self.problem is not None and self.problem.kind == kind
 
     def changed(self, text: str) -> JournalChangedError:
         error = JournalChangedError(text)
@@ -296,4 +306,4 @@ class _Status:
 
     def is_journal(self) -> bool:
         """Whether the name is that of a journal, or was one when the group stored its position."""
-        return not self.problem or self.problem.kind != "invalid" or self.stored_position is not None
+        return not self.has("invalid") or self.stored_position is not None

@@ -9,7 +9,7 @@ import json
 import math
 import threading
 import time
-from typing import Callable, List, Optional, Protocol, Tuple, Union
+from typing import Callable, List, Optional, Protocol, Tuple
 
 from ._encoding import Seconds, T
 from ._errors import ConditionFailedError, Error, InvalidRequestError
@@ -37,6 +37,7 @@ class _TurnWorker(Protocol):
 
     group: _Group
     due: _DueJournals
+    admitted: threading.Event
     ended: threading.Event
     start: _GroupStart
     timeout: Optional[float]
@@ -84,7 +85,8 @@ class _JournalTurn:
             # The definition comes last. If it is active then, a rollback has either finished, or will still replace this position.
             definition = read.definition if read and status else group.definition()
             if not definition or not self._worker.start.admits(definition):
-                return "ignored"  # the worker scans when the definition has changed
+                self._worker.admitted.clear()
+                return "more"
             self._definition, status = definition, self._status
             if result := self._without_entries():
                 return result
@@ -93,8 +95,11 @@ class _JournalTurn:
             if entries is None:
                 follower = Follower(self._worker.client, self._key, status.at(), None, self._due.page)
                 entries, more = follower._page(), follower._behind
-        except (TrimmedError, JournalChangedError) as e:
-            return self._stop(e)
+        except JournalChangedError:  # since the status was read, so the next turn finds out what has happened
+            return "more"
+        except TrimmedError as e:
+            known = self._status.has("trimmed")
+            return self._rest(self._status.problem, True) if known else self._fail(self._problem("trimmed", e._reason, e))
         except InvalidRequestError as e:
             return self._rest(JournalProblem(self._name, "invalid", str(e), e), True)
         except _PASSING as e:
@@ -109,9 +114,9 @@ class _JournalTurn:
     def _without_entries(self) -> Optional[_TurnResult]:
         """Ends the turn if the status leaves nothing to handle. A stored "trimmed" does not, because the entry may have been restored."""
         group, status, problem = self._worker.group, self._status, self._status.problem
-        if not status.counter and (not status.stored_position or status.old and not status.handled):  # its entries are no journal
+        if not status.counter and not status.stored_position:  # its entries are no journal
             return "ignored"
-        if problem and problem.kind == "invalid":
+        if status.has("invalid"):
             return self._rest(problem, status.is_journal())
         if status.old:  # a worker of 0.9.0 has begun this journal during the adoption
             with contextlib.suppress(ConditionFailedError):
@@ -170,7 +175,8 @@ class _JournalTurn:
             self._worker.start.check_writes(self._definition, tx._then)
             if self._status.stored_problem:
                 tx.delete(self._problem_key)
-            return self._put_position(self._if_unmoved(tx), entries[self._tried - 1].number)
+            position = f"{entries[self._tried - 1].number}@{self._status.id}"
+            return self._worker.group.put_position(self._if_unmoved(tx), self._name, position)
 
         result = _within(None, lambda: self._worker.client.run_transaction(transaction, timeout=self._worker.timeout))._result
         self._status.handled = entries[self._tried - 1].number
@@ -210,9 +216,6 @@ class _JournalTurn:
             raise TimeoutError(f"handle has run for {took:.1f} s, but consume has timeout={limit:g}")
         return result
 
-    def _put_position(self, txn: Ops, number: int) -> Ops:
-        return self._worker.group.put_position(txn, self._name, f"{number}@{self._status.id}")
-
     def _if_unmoved(self, txn: Ops) -> Ops:
         """Adds what every write requires. The text of a position would not do, because a rollback may write the same one again.
 
@@ -231,12 +234,6 @@ class _JournalTurn:
 
     def _problem(self, kind: str, reason: str, error: Optional[Exception]) -> JournalProblem:
         return JournalProblem(self._name, kind, reason.partition("\n")[0][:1024], error)
-
-    def _stop(self, error: Union[TrimmedError, JournalChangedError]) -> _TurnResult:
-        kind, stored = "trimmed" if isinstance(error, TrimmedError) else "changed", self._status.problem
-        if stored and stored.kind == kind:
-            return self._rest(stored, True)
-        return self._fail(self._problem(kind, error._reason, error))
 
     def _fail(self, problem: JournalProblem) -> _TurnResult:
         """Stores and reports why the journal does not advance.
@@ -262,17 +259,12 @@ class _JournalTurn:
         return "failed"
 
     def _store(self, problem: JournalProblem, entry: int) -> None:
-        """Writes a problem, and the position that it belongs to if there is none. It replaces no problem that this turn has not seen."""
+        """Writes a problem for the present position. It replaces no problem that this turn has not seen."""
         status = self._status
         txn = self._if_unmoved(self._worker.client.txn()).if_version(self._problem_key, _version(status.stored_problem))
-        position = status.stored_position
-        if not position:
-            self._put_position(txn, 0)
-        fields = {"kind": problem.kind, "position": position.text if position else f"0@{status.id}", "reason": problem.reason}
+        fields = {"kind": problem.kind, "position": status.position_text(), "reason": problem.reason}
         text = json.dumps({**fields, "entry": entry} if entry else fields)
-        result = txn.put(self._problem_key, text, content_type="application/json").commit()
-        status.stored_position = position or result.get(0)
-        status.stored_problem = result.get(-1)
+        status.stored_problem = txn.put(self._problem_key, text, content_type="application/json").commit().get(0)
 
     def notice_slow_call(self) -> None:
         with self._lock:

@@ -21,11 +21,12 @@ from ._encoding import Data, Seconds, _HOLDER, _bytes, _entry_number, _full, _ha
 from ._errors import Error, InvalidRequestError, UnavailableError
 from ._follower import _POLL
 from ._functions import _refuse_coroutine, _require_plain
-from ._group import _GROUPS, _Group, _LIVE, _PASSING, _RESUMED, _Row, _WORKERS, _folder, _journal_id
+from ._group import _CREATOR, _GROUPS, _Group, _LIVE, _PASSING, _RESUMED, _Row, _WORKERS, _folder, _journal_id
 from ._group_queue import _CURRENT, _DueJournals, _MOST_SHARING, _PHASES, _SCANNING, _ScanRequest, _TurnResult
-from ._group_start import _GroupStart
+from ._group_start import _GroupStart, _StartClient
 from ._group_turn import _JournalTurn, _STALL, _TurnClient
 from ._hook import _background, _within
+from ._journal import _POSITION_TYPE
 from ._request import _Request
 from ._tx import Tx
 from ._values import Event, GroupEntry, JournalProblem
@@ -55,11 +56,9 @@ class _Pacer:
         return True
 
 
-class _WorkerClient(_TurnClient, Protocol):
+class _WorkerClient(_TurnClient, _StartClient, Protocol):
     _name: str
     _workers: Set[_Worker]  # Closing the client ends these workers.
-
-    def watch(self, prefix: Data, *, initial: bool) -> Watch: ...
 
 
 class _Worker:
@@ -92,14 +91,15 @@ class _Worker:
         self.client, self.handle = client, handle
         self.timeout = None if timeout is None else _seconds(timeout)
         self.group = _Group(client, self.journals, self.positions)
-        self.start = _GroupStart(self.group, effects, from_first_left, from_now)
+        self.start = _GroupStart(client, self.group, effects, from_first_left, from_now)
+        self.admitted = threading.Event()  # turns and scans may begin, because the definition admits the worker
         self.ended = threading.Event()
         self._id = uuid.uuid4().hex
         self._max_lag = max(_MAX_LAG, _seconds(takeover)) if max_lag is None else _seconds(max_lag)
         self._interruption: Optional[_Interruption] = None  # All its threads obey that of the thread which calls run.
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
-        self._version = 0  # of the definition, as it was last read
+        self._scanned = 0  # the version of the last definition that has admitted the worker
         self._scan_advanced = 0.0  # when the scan that runs has begun, has found a name, or was reported as failing
         self._watches: Dict[str, Watch] = {}  # by prefix, those that run
         self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
@@ -112,7 +112,6 @@ class _Worker:
         self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
         self._view = ""  # names the members; workers agree on it if they divide the journals alike
         self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
-        self._inactive = math.inf  # since when the group is not active. That counts as lag, so health warns
 
     def run(self, stop: threading.Event) -> None:
         """Joins the group, starts the threads, and stays a member until it must stop."""
@@ -130,8 +129,7 @@ class _Worker:
         self.client._workers.add(self)
         joined = False
         try:
-            if self._reach_cluster(stop):
-                joined = self._outlast(lambda: self._settle(stop), stop, scans=True) and not stop.is_set() and not self.ended.is_set()
+            joined = self._define(stop)
             if joined and self._outlast(announce, stop):
                 self._start_threads(interval)
                 self._stay_member(lambda: announce(max(ttl, _SILENCE)), _Pacer(interval), stop)
@@ -144,12 +142,12 @@ class _Worker:
         if self._errors:
             raise self._errors[0]
 
-    def _reach_cluster(self, stop: threading.Event) -> bool:
-        """Sends a first request. That is retried only after a 429, so a wrong address fails."""
+    def _define(self, stop: threading.Event) -> bool:
+        """Creates or adopts the group if necessary. Its first request is retried only after a 429, so a wrong address fails."""
         while True:
             try:
                 self.group.definition()
-                return True
+                return self._outlast(self.start.define, stop, scans=True)
             except UnavailableError as e:
                 if e.code != "too_many_requests":
                     raise
@@ -229,23 +227,30 @@ class _Worker:
 
     # The definition
 
-    def _settle(self, stop: threading.Event) -> None:
-        """Reads the definition, and completes it. A new active one may follow a rollback, which no watch shows, so it requests a scan."""
-        definition = self.start.settle(lambda: self._rows(stop), lambda: stop.is_set() or self.ended.is_set())
-        if not definition:
-            return
-        with self._state:
-            if definition.active and self._version not in (0, definition.version):
-                self.request_scan(True)
-            self._version = definition.version
-            self._inactive = math.inf if definition.active else min(self._inactive, time.monotonic())
-        if time.monotonic() >= self._inactive + _STALL:
-            reason = f"the group is {definition.members['state']}, so its workers wait. If that command was interrupted, repeat it"
-            self.report(JournalProblem("", "failing", reason), once=True)
-
     def _follow_definition(self) -> None:
-        if not self.ended.wait(_REPORT if self._inactive == math.inf else 1.0):
-            self._settle(self.ended)
+        """Finishes the group's creation, and then follows its state. The watch runs meanwhile, so new entries need no scan.
+
+        A new version requests a scan, because a rollback may have moved any position back.
+        """
+        reported = self._scan_advanced = time.monotonic()
+        while not self.ended.is_set():
+            definition = self.start.activate(self._rows, self._ttl, self.ended)
+            if self.start.admits(definition):
+                if definition.version != self._scanned:
+                    self.request_scan(True)
+                self._scanned, reported = definition.version, time.monotonic()
+                self.admitted.set()
+            elif time.monotonic() >= reported + _STALL:
+                reported = time.monotonic()
+                reason = f"the group is {definition.members['state']}, so its workers wait. If a command was interrupted, repeat it"
+                self.report(JournalProblem("", "failing", reason))
+            self.ended.wait(_REPORT if self.start.admits(definition) else 1.0)
+
+    def _await_admission(self) -> bool:
+        """Returns False if the worker ends first."""
+        while not self.admitted.wait(_GLANCE) and not self.ended.is_set():
+            pass
+        return not self.ended.is_set()
 
     # Members
 
@@ -290,6 +295,8 @@ class _Worker:
         workers: Dict[str, Dict[str, Any]] = {}
         with self._watch(self.positions + _LIVE, True) as events:
             for event in events:
+                if event.key == self.positions + _CREATOR:
+                    continue
                 folder, _, name = event.key[len(self.positions) :].rpartition("/")
                 left = folder + "/" == _WORKERS and event.kind != "put"
                 if event.kind == "reset":
@@ -339,7 +346,7 @@ class _Worker:
         with self._state:
             view, phase = self._phase()
             oldest, failing, stopped = self.due.figures()
-            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._inactive), 0.0)
+            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since), 0.0)
         counts = {"lag_ms": int(1000 * lag), "max_lag_ms": int(1000 * self._max_lag), "workers": 1, "failing": failing, "stopped": stopped}
         return {**counts, "view": view, "phase": phase}
 
@@ -401,7 +408,7 @@ class _Worker:
         elif name and (number := _entry_number(journal, _bytes(event.key, "key"))) and _has_tag(self.client._prefix + journal):
             self.wake(name, number)
         else:
-            self.report(self.group.no_journal(name + "/"), once=True)
+            self.report(self.group.no_journal(name + "/", event.key), once=True)
             if self.group.is_entry(event.key):
                 self.wake(name + "/", 0)
 
@@ -427,6 +434,7 @@ class _Worker:
         interval = _SCAN
         while not self.ended.is_set():
             self._scan_due.wait(interval)
+            self._await_admission()
             with self._state:
                 self._scan_due.clear()
                 if self.ended.is_set() or self._others is None:  # the first state of the group requests another scan
@@ -443,7 +451,7 @@ class _Worker:
         with self._reporting:
             self._reported.clear()
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        for name, counter, position, problem in self._rows(self.ended):
+        for name, counter, position, problem in self._rows():
             if self.ended.is_set():
                 return
             journals = [earlier for earlier in journals if name.startswith(earlier)]
@@ -452,17 +460,17 @@ class _Worker:
             elif counter or self.group.may_be_journal(name):
                 journals.append(name)
                 end = counter and counter.value + b"@" + (_journal_id(counter) or "0").encode()
-                due = problem is not None or not position or position.value != end
+                due = problem is not None or not position or (position.value, position.content_type) != (end, _POSITION_TYPE)
             else:  # another key of the group
                 continue
             if due and self.owns(name):
                 self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
 
-    def _rows(self, stop: threading.Event) -> Iterator[_Row]:
+    def _rows(self) -> Iterator[_Row]:
         def advanced() -> None:
             self._scan_advanced = time.monotonic()
 
-        return self.group.rows(lambda error: self._pause_scan(error, stop), advanced)
+        return self.group.rows(lambda error: self._pause_scan(error, self.ended), advanced)
 
     def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
         """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
@@ -474,7 +482,7 @@ class _Worker:
     # Turns
 
     def _take_turn(self) -> None:
-        taken = self.due.take()
+        taken = self.due.take() if self._await_admission() else None
         if taken is None:
             return
         journal, read = taken

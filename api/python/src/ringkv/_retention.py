@@ -16,7 +16,7 @@ from ._values import ConsumerGroup, DeleteJournalResult, Entry, Item, Position, 
 
 _TRIM_STEP = 256  # entries that one transaction of trim deletes
 _RELIST = 16  # steps after which the groups are listed again, because no condition shows that one was created
-_PLANS = 10  # how often trim begins again after a change of the journal or its groups
+_PLANS = 5  # that a trim makes at most, while the journal or its groups change
 
 
 class _Retention(_Journal):
@@ -47,9 +47,9 @@ class _Retention(_Journal):
         while True:
             counter = self._read_counter_and_groups()
             last = self.count(counter)
-            if counter is None:
+            if counter is None or counter.text != str(last):  # nodes take "007" for no number, so no step could commit
                 raise InvalidRequestError(f"{self.op}: the journal does not exist: pass the key of its counter, such as ledger/{{7}}")
-            _if_same_journal(self._unchanged, counter)
+            _if_same_journal(self._unchanged, counter).if_number(self.key, min=last)
             needed, held_by = max(last, 1), None  # the first entry that a group needs
             for positions in self._groups:
                 if (first := max(self._status(positions, True).handled, 1)) < needed:
@@ -157,7 +157,7 @@ class _Retention(_Journal):
         problem = status.problem
         if problem and problem.kind == "invalid" and problem.error and not status.unmarked:
             raise problem.error
-        if exists and (problem and problem.kind == "changed" or status.old and group.converted([status])[0].endswith("@changed")):
+        if exists and (status.has("changed") or status.old and group.converted([status])[0].endswith("@changed")):
             how = problem.reason if problem and problem.kind == "changed" else f"entry {status.handled} was replaced"
             raise status.changed(f'{self.op}: the journal has changed for the group {positions!r}: {how}. First run "ringkv group skip"')
         return status
