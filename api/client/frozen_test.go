@@ -121,6 +121,16 @@ var steps = map[string]step{
 	}},
 	"Count":        {call: func(ctx context.Context, c *client.Client) error { _, err := c.Count(ctx, "k"); return err }},
 	"DeletePrefix": {call: func(ctx context.Context, c *client.Client) error { _, err := c.DeletePrefix(ctx, "k"); return err }},
+	"ListDeletable": {call: func(ctx context.Context, c *client.Client) error {
+		for _, err := range c.ListDeletable(ctx, "k") {
+			return err
+		}
+		return errors.New("nothing listed")
+	}},
+	"ReadJournalBatch": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.ReadJournalBatch(ctx, []string{"log/{1}"})
+		return err
+	}},
 	"DeleteItems": {call: func(ctx context.Context, c *client.Client) error {
 		_, err := c.DeleteItems(ctx, itemsOf(client.Item{Key: "k", Version: 1}), nil)
 		return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -34,45 +35,88 @@ func TestDeleteJournal(t *testing.T) {
 		options = client.DeleteJournalOptions
 		result  = client.DeleteJournalResult
 	)
-	groups, deleted := []string{"a/", "b/"}, result{Deleted: true, Entries: 600}
-	old := options{OlderThan: minute(601), Stamp: "at", Positions: groups}
-	put := func(key, value string) *client.Txn { return client.NewTxn().Put(key, []byte(value)) }
+	deleted, old := result{Deleted: true, Entries: 600}, options{OlderThan: minute(601), Stamp: "at"}
+	put := func(key, value string) *client.Txn { return managedTxn().Put(key, []byte(value)) }
+	position := func(text string) *client.Txn {
+		return managedTxn().PutAs("a/{1}", keyformat.TypePosition, []byte(text))
+	}
+	empty := func() *client.Txn {
+		return managedTxn().DeleteRange(client.Range{Prefix: key + "/", End: client.EntryKey(key, 2) + "/"}).
+			DeleteRange(client.Range{Prefix: key + "/", Start: client.EntryKey(key, 3)})
+	}
 	for name, test := range map[string]struct {
 		first *client.Txn
 		opts  options
 		want  result
 		err   error
 	}{
-		"handled":          {opts: options{Positions: groups}, want: deleted},
-		"old":              {opts: old, want: deleted},
-		"dry run":          {opts: options{Positions: groups, DryRun: true}, want: deleted},
-		"recent":           {opts: options{OlderThan: minute(600), Stamp: "at", Positions: groups}, want: result{Active: true}},
-		"backdated":        {first: put(client.EntryKey(key, 9), `{"at":"`+minute(601).Format(time.RFC3339)+`"}`), opts: old, want: result{Active: true}},
-		"unreadable":       {first: put(client.EntryKey(key, 9), `{"at":7}`), opts: old, err: client.ErrInvalid},
-		"unknown age":      {first: client.NewTxn().Delete(client.EntryKey(key, 600)), opts: old, err: client.ErrInvalid},
-		"not handled":      {first: put("b/{1}", "599.0"), opts: options{Positions: groups}, want: result{HeldBy: "b/"}},
-		"no position":      {opts: options{Positions: []string{"a/", "c/"}}, want: result{HeldBy: "c/"}},
-		"changed":          {first: put("b/{1}", "600.99999"), opts: options{Positions: groups}, err: client.ErrJournalChanged},
-		"counter behind":   {first: put(client.EntryKey(key, 700), ""), opts: options{Positions: groups}, err: client.ErrInvalid},
-		"no counter":       {first: client.NewTxn().Delete(key), opts: options{Positions: groups}, err: client.ErrInvalid},
-		"another folder":   {first: put("b/group/journals", "../orders/"), opts: options{Positions: groups}, err: client.ErrInvalid},
-		"groups forgotten": {err: client.ErrInvalid},
+		"handled":        {want: deleted},
+		"unmarked":       {first: put(key, "600"), want: deleted},
+		"expired":        {first: empty(), want: result{Deleted: true}},
+		"only positions": {first: empty().Delete(key), want: result{Deleted: true}},
+		"may return":     {first: empty().Delete(key), opts: old},
+		"balance":        {first: empty().Put(key, []byte("600")), err: client.ErrInvalid},
+		"old":            {opts: old, want: deleted},
+		"dry run":        {opts: options{DryRun: true}, want: deleted},
+		"recent":         {opts: options{OlderThan: minute(600), Stamp: "at"}, want: result{Active: true}},
+		"backdated":      {first: put(client.EntryKey(key, 9), `{"at":"`+minute(601).Format(time.RFC3339)+`"}`), opts: old, want: result{Active: true}},
+		"unreadable":     {first: put(client.EntryKey(key, 9), `{"at":7}`), opts: old, err: client.ErrInvalid},
+		"unknown age":    {first: client.NewTxn().Delete(client.EntryKey(key, 600)), opts: old, err: client.ErrInvalid},
+		"not handled":    {first: position("599@0"), opts: options{Positions: []string{"b/"}}, want: result{HeldBy: "a/"}},
+		"old group":      {first: put("b/{1}", "599.0"), want: result{HeldBy: "b/"}},
+		"no position":    {first: defined("c/", keyformat.Active), want: result{HeldBy: "c/"}},
+		"other journal":  {first: position("600@f00d"), err: client.ErrJournalChanged},
+		"other version":  {first: put("b/{1}", "600.99999"), err: client.ErrJournalChanged},
+		"counter behind": {first: put(client.EntryKey(key, 700), ""), err: client.ErrInvalid},
+		"no counter":     {first: managedTxn().Delete(key), err: client.ErrInvalid},
 	} {
 		testnet.Run(t, name, func(t *testing.T) {
 			m := newMarket(t)
 			m.c = m.c.WithPrefix("team/")
-			m.stampedJournal(key, 600, func(int64) bool { return true })
-			m.commit(put("a/{1}", "600.0").Put("a/problems/{1}", nil).Put("b/{1}", []byte("600.0")))
+			m.stampedJournal(key, 600, everyEntry)
+			m.placeGroup("a/", "600@0")
+			m.placeGroup("b/", "600.0")
+			m.commit(put("a/problems/{1}", "").Add("a/group/ended", 7))
 			if test.first != nil {
 				m.commit(test.first)
 			}
-			left := m.keys()
+			left, ended := m.keys(), int64(7)
 			if test.want.Deleted && !test.opts.DryRun {
-				left = []string{client.EntryKey(key, 2) + "/note"}
+				left, ended = []string{"a/group/ended", "a/group/journals", "b/group/journals", client.EntryKey(key, 2) + "/note"}, 607
 			}
 			got, err := m.c.DeleteJournal(t.Context(), key, test.opts)
 			if !errors.Is(err, test.err) || got != test.want || !slices.Equal(m.keys(), left) {
 				t.Errorf("got %+v, %v, and %d keys; want %+v, %v, and %d", got, err, len(m.keys()), test.want, test.err, len(left))
+			}
+			tally, _ := m.c.Get(t.Context(), "a/group/ended")
+			if n, _ := tally.Int(); n != ended || tally.ContentType != keyformat.TypeGroup {
+				t.Errorf("the tally is %d of type %q, want %d", n, tally.ContentType, ended)
+			}
+		})
+	}
+}
+
+// Another delete comes just before the last step. Without a counter, only the position's version shows that.
+func TestTwoDeletesCountAJournalOnce(t *testing.T) {
+	for name, first := range map[string]*client.Txn{
+		"whole":          client.NewTxn().Delete(client.EntryKey(retained, 1)),
+		"only positions": managedTxn().Delete(client.EntryKey(retained, 1)).Delete(retained),
+	} {
+		testnet.Run(t, name, func(t *testing.T) {
+			m := newMarket(t)
+			m.stampedJournal(retained, 1, everyEntry)
+			m.placeGroup("a/", "1@0")
+			m.commit(first)
+			var raced atomic.Bool
+			m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+				if r.Header.Get(api.HeaderIdempotencyKey) != "" && !raced.Swap(true) {
+					_, _ = m.c.DeleteJournal(t.Context(), retained, client.DeleteJournalOptions{})
+				}
+				return false
+			})
+			got, err := m.c.DeleteJournal(t.Context(), retained, client.DeleteJournalOptions{})
+			if ended := m.number("a/group/ended"); got != (client.DeleteJournalResult{}) || err != nil || ended != 1 {
+				t.Errorf("got %+v, %v, and the tally %d", got, err, ended)
 			}
 		})
 	}
@@ -83,13 +127,7 @@ func TestAppendDuringADeleteKeepsTheJournal(t *testing.T) {
 		testnet.Virtual(t, func(t *testing.T) {
 			m := newMarket(t)
 			m.append("{1}", 3)
-			var txns atomic.Int64
-			m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
-				if r.URL.Path == api.PathTxn && txns.Add(1) == before+1 {
-					m.append("{1}", 1)
-				}
-				return false
-			})
+			m.beforeRequest(api.PathTxn, before+1, func() { m.append("{1}", 1) })
 			got, err := m.c.DeleteJournal(t.Context(), "ledger/{1}", client.DeleteJournalOptions{NoConsumers: true})
 			if want := (client.DeleteJournalResult{Active: true, Entries: 2 * before}); got != want || err != nil || m.number("ledger/{1}") != 4 {
 				t.Errorf("got %+v, %v; want %+v", got, err, want)
@@ -221,14 +259,10 @@ func TestTrimNamesAStampThatIsNotOld(t *testing.T) {
 func TestJournalDeleteKeepsABalance(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
-		m.append("{7}", 2)
 		m.commit(client.NewTxn().Add("ledger/{7}:balance", 90))
-		m.start(m.c, firstLeftGroup(), countEntry)
-		time.Sleep(time.Minute)
-		m.wantReported()
-		result, err := m.c.DeleteJournal(t.Context(), "ledger/{7}:balance", client.DeleteJournalOptions{Positions: []string{pointsGroup.Positions}})
-		if got := m.number("ledger/{7}:balance"); got != 90 {
-			t.Errorf("the balance is %d, want 90; DeleteJournal returned %+v, %v", got, result, err)
+		_, err := m.c.DeleteJournal(t.Context(), "ledger/{7}:balance", client.DeleteJournalOptions{})
+		if got := m.number("ledger/{7}:balance"); got != 90 || err == nil || !strings.Contains(err.Error(), `run "ringkv journal adopt"`) {
+			t.Errorf("the balance is %d, want 90; DeleteJournal returned %v", got, err)
 		}
 	})
 }

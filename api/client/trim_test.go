@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
@@ -22,9 +23,9 @@ var noon = time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
 
 func minute(n int64) time.Time { return noon.Add(time.Duration(n) * time.Minute) }
 
-// stampedJournal writes a journal with the entries up to last for which keep is true.
+// stampedJournal writes an adopted journal with the entries up to last for which keep is true.
 func (m *market) stampedJournal(key string, last int64, keep func(int64) bool) {
-	t := client.NewTxn().Put(key, fmt.Append(nil, last)).Put(client.EntryKey(key, 2)+"/note", nil)
+	t := managedTxn().PutAs(key, keyformat.AdoptedID.CounterType(), fmt.Append(nil, last)).Put(client.EntryKey(key, 2)+"/note", nil)
 	for n := int64(1); n <= last; n++ {
 		if keep(n) {
 			t.PutJSON(client.EntryKey(key, n), map[string]any{"at": minute(n)})
@@ -35,42 +36,50 @@ func (m *market) stampedJournal(key string, last int64, keep func(int64) bool) {
 
 func TestTrim(t *testing.T) {
 	const key = "ledger/{1}"
-	groups := []string{"a/", "b/"}
+	type (
+		options = client.TrimOptions
+		result  = client.TrimResult
+	)
+	keep := options{Keep: 1}
 	for name, test := range map[string]struct {
-		opts client.TrimOptions
-		a, b string // the positions
-		want client.TrimResult
-		err  error
+		opts   options
+		groups []string // the positions of the groups "a/" and "b/"
+		want   result
+		err    error
 	}{
-		"before":            {opts: client.TrimOptions{Before: 300, NoConsumers: true}, want: client.TrimResult{Deleted: 299, Before: 300}},
-		"beyond the end":    {opts: client.TrimOptions{Before: 9000, NoConsumers: true}, want: client.TrimResult{Deleted: 599, Before: 600}},
-		"keep":              {opts: client.TrimOptions{Keep: 10, NoConsumers: true}, want: client.TrimResult{Deleted: 590, Before: 591}},
-		"keep all":          {opts: client.TrimOptions{Keep: 9000, NoConsumers: true}, want: client.TrimResult{Before: 1}},
-		"older than":        {opts: client.TrimOptions{OlderThan: minute(7), Stamp: "at", NoConsumers: true}, want: client.TrimResult{Deleted: 6, Before: 7}},
-		"dry run":           {opts: client.TrimOptions{Keep: 1, NoConsumers: true, DryRun: true}, want: client.TrimResult{Deleted: 599, Before: 600}},
-		"slowest group":     {opts: client.TrimOptions{Keep: 1, Positions: groups}, a: "50.0", b: "9.0", want: client.TrimResult{Deleted: 8, Before: 9, HeldBy: "b/"}},
-		"no position":       {opts: client.TrimOptions{Keep: 1, Positions: groups}, b: "9.0", want: client.TrimResult{Before: 1, HeldBy: "a/"}},
-		"at the start":      {opts: client.TrimOptions{Keep: 1, Positions: groups}, a: "9.0", b: "start", want: client.TrimResult{Before: 1, HeldBy: "b/"}},
-		"lower counter":     {opts: client.TrimOptions{Keep: 1, Positions: groups}, a: "9.0", b: "601.0", err: client.ErrJournalChanged},
-		"other version":     {opts: client.TrimOptions{Keep: 1, Positions: groups}, a: "9.0", b: "9.99999", err: client.ErrJournalChanged},
-		"bad position":      {opts: client.TrimOptions{Keep: 1, Positions: groups}, a: "9.0", b: "9", err: client.ErrInvalid},
-		"consumers unnamed": {opts: client.TrimOptions{Keep: 1}, err: client.ErrInvalid},
-		"both":              {opts: client.TrimOptions{Keep: 1, Positions: groups, NoConsumers: true}, err: client.ErrInvalid},
-		"empty group":       {opts: client.TrimOptions{Keep: 1, Positions: []string{""}}, err: client.ErrInvalid},
-		"no bound":          {opts: client.TrimOptions{NoConsumers: true}, err: client.ErrInvalid},
-		"two bounds":        {opts: client.TrimOptions{Keep: 1, Before: 5, NoConsumers: true}, err: client.ErrInvalid},
-		"negative":          {opts: client.TrimOptions{Keep: -1, NoConsumers: true}, err: client.ErrInvalid},
-		"no stamp":          {opts: client.TrimOptions{OlderThan: minute(7), NoConsumers: true}, err: client.ErrInvalid},
-		"other stamp":       {opts: client.TrimOptions{OlderThan: minute(7), Stamp: "time", NoConsumers: true}, err: client.ErrInvalid},
+		"before":         {opts: options{Before: 300}, want: result{Deleted: 299, Before: 300}},
+		"beyond the end": {opts: options{Before: 9000, NoConsumers: true}, want: result{Deleted: 599, Before: 600}},
+		"keep":           {opts: options{Keep: 10}, want: result{Deleted: 590, Before: 591}},
+		"keep all":       {opts: options{Keep: 9000}, want: result{Before: 1}},
+		"older than":     {opts: options{OlderThan: minute(7), Stamp: "at"}, want: result{Deleted: 6, Before: 7}},
+		"dry run":        {opts: options{Keep: 1, DryRun: true}, want: result{Deleted: 599, Before: 600}},
+		"slowest group":  {opts: keep, groups: []string{"50@0", "9@0"}, want: result{Deleted: 8, Before: 9, HeldBy: "b/"}},
+		"unnamed group": {
+			opts: options{Keep: 1, Positions: []string{"a/"}}, groups: []string{"50@0", "9@0"}, want: result{Deleted: 8, Before: 9, HeldBy: "b/"},
+		},
+		"no position":       {opts: keep, groups: []string{"", "9@0"}, want: result{Before: 1, HeldBy: "a/"}},
+		"before entry 1":    {opts: keep, groups: []string{"9@0", "0@0"}, want: result{Before: 1, HeldBy: "b/"}},
+		"lower counter":     {opts: keep, groups: []string{"9@0", "601@0"}, err: client.ErrJournalChanged},
+		"other journal":     {opts: keep, groups: []string{"9@0", "9@f00d"}, err: client.ErrJournalChanged},
+		"stopped":           {opts: keep, groups: []string{"9@0", "9@changed"}, err: client.ErrJournalChanged},
+		"old group":         {opts: keep, groups: []string{"50@0", "9.0"}, want: result{Deleted: 8, Before: 9, HeldBy: "b/"}},
+		"old start":         {opts: keep, groups: []string{"9@0", "start"}, want: result{Before: 1, HeldBy: "b/"}},
+		"old lower counter": {opts: keep, groups: []string{"9@0", "601.0"}, err: client.ErrJournalChanged},
+		"old other version": {opts: keep, groups: []string{"9@0", "9.99999"}, err: client.ErrJournalChanged},
+		"bad position":      {opts: keep, groups: []string{"9@0", "9"}, err: client.ErrInvalid},
+		"empty group":       {opts: options{Keep: 1, Positions: []string{""}}, err: client.ErrInvalid},
+		"no bound":          {err: client.ErrInvalid},
+		"two bounds":        {opts: options{Keep: 1, Before: 5}, err: client.ErrInvalid},
+		"negative":          {opts: options{Keep: -1}, err: client.ErrInvalid},
+		"no stamp":          {opts: options{OlderThan: minute(7)}, err: client.ErrInvalid},
+		"other stamp":       {opts: options{OlderThan: minute(7), Stamp: "time"}, err: client.ErrInvalid},
 	} {
 		testnet.Run(t, name, func(t *testing.T) {
 			m := newMarket(t)
 			m.c = m.c.WithPrefix("team/")
 			m.stampedJournal(key, 600, func(int64) bool { return true })
-			for position, text := range map[string]string{"a/{1}": test.a, "b/{1}": test.b} {
-				if text != "" {
-					m.commit(client.NewTxn().Put(position, []byte(text)))
-				}
+			for i, position := range test.groups {
+				m.placeGroup("ab"[i:i+1]+"/", position)
 			}
 			got, err := m.c.Trim(t.Context(), key, test.opts)
 			if !errors.Is(err, test.err) || err == nil && got != test.want {
@@ -103,23 +112,21 @@ func TestTrimKeepsRecentEntriesBeforeBackdatedOnes(t *testing.T) {
 	})
 }
 
-func TestTrimSparesAJournalThatStartsAgainMeanwhile(t *testing.T) {
+// An append to an unmarked counter fails the first step, and marks the counter. Further appends fail no step.
+func TestTrimGoesOnBesideAppends(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
-		m.append("{1}", 5)
-		stop := m.start(m.c, pointsGroup, countEntry)
-		time.Sleep(time.Second)
-		stop()
-		var restarted atomic.Bool
+		m.stampedJournal(retained, 600, everyEntry)
+		m.commit(managedTxn().Put(retained, []byte("600")))
+		var appending atomic.Bool
 		m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
-			if r.URL.Path == api.PathTxn && !restarted.Swap(true) {
-				m.commit(client.NewTxn().DeleteRange(client.Range{Prefix: "ledger/{1}"}))
-				m.append("{1}", 9)
+			if r.URL.Path == api.PathTxn && !appending.Swap(true) {
+				m.append("{1}", 1)
+				appending.Store(false)
 			}
 			return false
 		})
-		got, err := m.c.Trim(t.Context(), "ledger/{1}", client.TrimOptions{Keep: 1, Positions: []string{"points/at/"}})
-		if !errors.Is(err, client.ErrJournalChanged) || got.Deleted != 0 {
+		if got, err := m.c.Trim(t.Context(), retained, client.TrimOptions{Keep: 1}); got.Deleted != 600 || err != nil {
 			t.Errorf("got %+v, %v", got, err)
 		}
 	})
@@ -129,8 +136,8 @@ func TestTrimEndsAtACounterThatNodesDoNotTakeForANumber(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
 		m.append("{1}", 7)
-		m.commit(client.NewTxn().Put("ledger/{1}", []byte("007")))
-		if _, err := m.c.Trim(t.Context(), "ledger/{1}", client.TrimOptions{Keep: 1, NoConsumers: true}); !errors.Is(err, client.ErrConditionFailed) {
+		m.commit(managedTxn().PutAs(retained, keyformat.AdoptedID.CounterType(), []byte("007")))
+		if _, err := m.c.Trim(t.Context(), retained, client.TrimOptions{Keep: 1}); !errors.Is(err, client.ErrConditionFailed) {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -169,9 +176,10 @@ func TestTrimBesideGroupsLosesNoEntry(t *testing.T) {
 				})
 			}
 			var deleted, held atomic.Int64
+			time.Sleep(time.Second) // until both groups are active
 			for range 2 {
 				repeat(func() {
-					r, err := m.c.Trim(t.Context(), "ledger/"+someName(), client.TrimOptions{Keep: 1, Positions: []string{"fast/at/", "slow/at/"}})
+					r, err := m.c.Trim(t.Context(), "ledger/"+someName(), client.TrimOptions{Keep: 1})
 					if err != nil {
 						t.Error(err)
 					}
