@@ -155,7 +155,6 @@ func (d *journalDelete) endIn(g api.ConsumerGroup, status JournalStatus) {
 
 // planEntries notes the last entry, or that an entry is not old enough.
 func (d *journalDelete) planEntries(ctx context.Context) error {
-	_, marked := keyformat.JournalOf(d.counter.ContentType)
 	highest, err := d.lastNumber(ctx)
 	switch {
 	case err != nil:
@@ -165,7 +164,7 @@ func (d *journalDelete) planEntries(ctx context.Context) error {
 		return &api.InvalidError{Where: "the counter", Detail: detail}
 	case d.counter.Version == 0:
 		return nil
-	case highest == 0 && !marked:
+	case highest == 0 && !keyformat.IsCounter(d.counter.ContentType):
 		return &api.InvalidError{Where: "the key", Detail: `is no journal: if it should be, run "ringkv journal adopt"`}
 	case highest > 0 && highest == d.last:
 		d.entries = []string{EntryKey(d.key, d.last)}

@@ -151,7 +151,7 @@ func (t *trim) plan(ctx context.Context) error {
 // also marks it.
 func (t *trim) ifSameJournal() *Txn {
 	step := t.ifSameGroups(NewTxn(ExactlyOnce()))
-	if _, marked := keyformat.JournalOf(t.counter.ContentType); !marked {
+	if !keyformat.IsCounter(t.counter.ContentType) {
 		return step.IfVersion(t.key, t.counter.Version)
 	}
 	return step.IfContentType(t.key, t.counter.ContentType).IfNumber(t.key, AtLeast(t.last))

@@ -46,7 +46,7 @@ func ParseDefinition(contentType string, value []byte) (d Definition, _ error) {
 
 // WhyUndeletable says why a delete by prefix refuses a protected key, and what to do instead.
 func WhyUndeletable(key, contentType string) string {
-	if _, marked := JournalOf(contentType); marked {
+	if IsCounter(contentType) {
 		return fmt.Sprintf(`%q is a journal's counter: use "ringkv journal delete", or "ringkv delete --prefix" with --journals`, key)
 	}
 	return fmt.Sprintf(`%q belongs to a consumer group: use "ringkv group delete"`, key)

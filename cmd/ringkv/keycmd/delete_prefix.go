@@ -63,12 +63,11 @@ func (d *prefixDelete) deleteAll(ctx context.Context, c *client.Client) error {
 func (d *prefixDelete) survey(ctx context.Context) error {
 	d.counters = map[string]bool{}
 	for item, err := range d.c.List(ctx, client.ListOptions{Prefix: d.prefix, KeysOnly: true, PageSize: api.MaxListLimit}) {
-		_, marked := keyformat.JournalOf(item.ContentType)
 		parent := item.Key[:max(strings.LastIndex(item.Key, "/"), 0)]
 		switch {
 		case err != nil:
 			return err
-		case marked && d.withJournals:
+		case keyformat.IsCounter(item.ContentType) && d.withJournals:
 			d.counters[item.Key] = true
 		case keyformat.IsProtected(item.ContentType):
 			return fmt.Errorf("%w: %s", client.ErrProtected, keyformat.WhyUndeletable(item.Key, item.ContentType))

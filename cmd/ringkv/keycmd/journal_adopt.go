@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -44,9 +43,8 @@ type adoption struct {
 	groups    []api.ConsumerGroup
 	options   []client.TxnOption // of each write
 
-	mu       sync.Mutex // guards the fields below
-	changed  int
-	doubtful []string // keys that need a confirmation
+	mu               sync.Mutex // guards the counts and the terminal
+	changed, skipped int
 }
 
 func (a *app) journalAdoptCommand() *cobra.Command {
@@ -79,36 +77,32 @@ func (r *adoption) run(ctx context.Context, c *client.Client, args []string) (er
 		return err
 	}
 	if r.prefix == "" {
-		err = r.change(ctx, args[0], r.yes)
+		err = r.change(ctx, args[0])
 	} else {
 		err = r.walk(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	question, done := "%q lacks its last entry, so it may be a balance. Adopt it as a journal?", "adopted"
+	done := "adopted"
 	if r.undo {
-		question, done = "%q has no entries. Make it an ordinary number?", "unmarked"
+		done = "unmarked"
 	}
-	skipped, err := r.askAboutDoubtful(ctx, question)
-	if err != nil {
-		return err
-	}
-	err = r.PrintResult(map[string]int{done: r.changed, "skipped": skipped}, "%s %s\n", done, cli.Counted(r.changed, "counter"))
-	if err != nil || skipped == 0 || r.CanAsk() {
+	err = r.PrintResult(map[string]int{done: r.changed, "skipped": r.skipped}, "%s %s\n", done, cli.Counted(r.changed, "counter"))
+	if err != nil || r.skipped == 0 || r.CanAsk() {
 		return err
 	}
 	advice := "skipped %s, because there is no terminal to ask: run the command for each KEY with --yes"
-	return &cli.CodedError{Code: cli.ExitUsage, Err: fmt.Errorf(advice, cli.Counted(skipped, "key"))}
+	return &cli.CodedError{Code: cli.ExitUsage, Err: fmt.Errorf(advice, cli.Counted(r.skipped, "key"))}
 }
 
 // walk changes the keys directly below the prefix, and passes over those that do not qualify.
 func (r *adoption) walk(ctx context.Context) error {
 	calls, ctx := errgroup.WithContext(ctx)
 	calls.SetLimit(journalsAtOnce)
-	err := visitJournals(ctx, r.c, r.prefix, r.Warn, func(key string) error {
+	err := visitJournals(ctx, r.c, r.prefix, r.warn, func(key string) error {
 		calls.Go(func() error {
-			err := r.change(ctx, key, r.yes)
+			err := r.change(ctx, key)
 			if errors.Is(err, client.ErrNotFound) || isUnfit(err) {
 				return nil
 			}
@@ -119,32 +113,34 @@ func (r *adoption) walk(ctx context.Context) error {
 	return cmp.Or(calls.Wait(), err)
 }
 
-func (r *adoption) askAboutDoubtful(ctx context.Context, question string) (skipped int, err error) {
-	for _, key := range slices.Sorted(slices.Values(r.doubtful)) {
-		agreed := false
-		if r.CanAsk() {
-			agreed, err = r.Ask(ctx, fmt.Sprintf(question, key))
-		} else {
-			r.Warn("not asked: " + fmt.Sprintf(question, key))
-		}
-		if agreed {
-			err = r.change(ctx, key, true)
-		} else {
-			skipped++
-		}
-		if err != nil {
-			return skipped, err
-		}
-	}
-	return skipped, nil
+func (r *adoption) warn(text string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.Warn(text)
 }
 
-// change marks or unmarks one key, or notes it as doubtful.
-func (r *adoption) change(ctx context.Context, key string, confirmed bool) error {
-	plan := r.planMark
-	if r.undo {
-		plan = r.planUndo
+// ask reports whether the answer is yes. Otherwise it counts a key as skipped.
+func (r *adoption) ask(ctx context.Context, question string) (agreed bool, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.CanAsk() {
+		agreed, err = r.Ask(ctx, question)
+	} else {
+		r.Warn("not asked: " + question)
 	}
+	if !agreed {
+		r.skipped++
+	}
+	return agreed, err
+}
+
+// change marks or unmarks one key.
+func (r *adoption) change(ctx context.Context, key string) error {
+	plan, question := r.planMark, "%q lacks its last entry, so it may be a balance. Adopt it as a journal?"
+	if r.undo {
+		plan, question = r.planUndo, "%q has no entries. Make it an ordinary number?"
+	}
+	agreed := r.yes
 	for range adoptAttempts {
 		counter, hasLast, err := readCounter(ctx, r.c, key)
 		if err != nil {
@@ -154,11 +150,11 @@ func (r *adoption) change(ctx context.Context, key string, confirmed bool) error
 		if write == nil {
 			return err
 		}
-		if _, marked := keyformat.JournalOf(counter.ContentType); !confirmed && (r.undo || !marked && !hasLast) {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.doubtful = append(r.doubtful, key)
-			return nil
+		if !agreed && (r.undo || !hasLast && !keyformat.IsCounter(counter.ContentType)) {
+			agreed, err = r.ask(ctx, fmt.Sprintf(question, key))
+			if !agreed {
+				return err
+			}
 		}
 		_, err = r.c.Transact(ctx, write.IfVersion(key, counter.Version))
 		if err == nil {
@@ -227,11 +223,11 @@ func readCounter(ctx context.Context, c *client.Client, key string) (counter cli
 		return counter, false, err
 	}
 	last, _ := counter.Int()
-	_, marked := keyformat.JournalOf(counter.ContentType)
+	ofGroup := keyformat.IsProtected(counter.ContentType) && !keyformat.IsCounter(counter.ContentType)
 	switch entry := client.EntryKey(key, last); {
 	case !ring.HasTag([]byte(key)) || len(entry) > api.MaxKeyBytes:
 		return counter, false, unfit(key, "cannot be a journal: its key needs a {tag}, and room for the numbers of entries")
-	case last < 0 || string(counter.Value) != strconv.FormatInt(last, 10) || !marked && keyformat.IsProtected(counter.ContentType):
+	case last < 0 || string(counter.Value) != strconv.FormatInt(last, 10) || ofGroup:
 		return counter, false, unfit(key, "cannot be a journal: its value is not the number of an entry")
 	}
 	entry, err := entryAt(ctx, c, key, last)
