@@ -90,19 +90,30 @@ func (g *Group) putPosition(name string, to keyformat.Position) api.TxnOp {
 // convertPosition returns the write that protects a position of 0.9.0. A journal that a worker of 0.9.0 would stop as changed stays
 // stopped. Errors: *Error.
 func (c *Client) convertPosition(ctx context.Context, g *Group, status JournalStatus) (*Txn, error) {
-	old := *status.Position
-	to := keyformat.Position{Number: old.Number, Journal: cmp.Or(status.positionID, status.id)}
-	switch {
-	case status.has(ProblemChanged):
+	to := keyformat.Position{Number: status.handled(), Journal: cmp.Or(status.positionID, status.id)}
+	if err := c.compareEntry(ctx, g, &status); err != nil {
+		return nil, err
+	}
+	if status.has(ProblemChanged) {
 		to.Journal = keyformat.ChangedID
-	case old.Number > 0 && old.Version != 0 && old != JournalPosition{status.Last, status.version}: // an append gives both one version
-		entry, err := c.Get(ctx, EntryKey(g.Journals+status.Name, old.Number))
-		if err != nil && !errors.Is(err, ErrNotFound) {
-			return nil, err
-		}
-		if err == nil && entry.Version != old.Version {
-			to.Journal = keyformat.ChangedID
-		}
 	}
 	return g.movePosition(status, to), nil
+}
+
+// compareEntry stops the journal if a position of 0.9.0 names another version of its entry. Errors: *Error.
+func (c *Client) compareEntry(ctx context.Context, g *Group, status *JournalStatus) error {
+	old := status.Position
+	atCounter := JournalPosition{status.Last, status.version} // an append gives the counter and its entry one version
+	if status.has(ProblemChanged) || status.handled() == 0 || old.Version == 0 || *old == atCounter {
+		return nil
+	}
+	entry, err := c.Get(ctx, EntryKey(g.Journals+status.Name, old.Number))
+	if errors.Is(err, ErrNotFound) {
+		return nil
+	}
+	if err == nil && entry.Version != old.Version {
+		changed := &JournalChangedError{Position: *old, version: entry.Version}
+		status.Problem = &JournalProblem{Name: status.Name, Kind: ProblemChanged, Reason: changed.cause(), Err: changed}
+	}
+	return err
 }

@@ -131,7 +131,11 @@ func splitJournalKey(key string) (folder, name string) {
 // readPosition returns the journal's status in a group. With ErrJournalChanged, the status is valid too.
 func (t *trim) readPosition(ctx context.Context, positions string) (JournalStatus, error) {
 	folder, name := splitJournalKey(t.key)
-	status, err := t.c.readStatus(ctx, &Group{Journals: folder, Positions: positions}, name)
+	g := &Group{Journals: folder, Positions: positions}
+	status, err := t.c.readStatus(ctx, g, name)
+	if err == nil {
+		err = t.c.compareEntry(ctx, g, &status)
+	}
 	switch problem := status.Problem; {
 	case errors.Is(err, ErrForbidden):
 		return status, fmt.Errorf("%w: the token may not read the positions of the group %q", ErrForbidden, positions)
