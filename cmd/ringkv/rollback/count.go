@@ -3,6 +3,7 @@ package rollback
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -92,7 +93,10 @@ func (p *Plan) total(journals []*journal, ended int64) Count {
 		}
 	}
 	c.Lost += max(ended, had) - handled
-	c.Uncounted = p.past.otherGroup || ended < had
+	// A group with a journal of 0.9.0 may have begun before its adoption, and group/ended counts only from there.
+	isAdopted := func(j *journal) bool { return j.id == keyformat.AdoptedID }
+	beforeAdoption := p.past.otherGroup || p.Source == nil && slices.ContainsFunc(journals, isAdopted)
+	c.Uncounted = beforeAdoption || ended < had || p.lacksEnded && p.State != ""
 	return c
 }
 

@@ -59,6 +59,7 @@ type Plan struct {
 	c          *client.Client
 	definition keyformat.Definition // the cluster's, or else the source's
 	version    api.Version          // of the definition in the cluster, as it was last read or written
+	lacksEnded bool                 // the cluster has no group/ended, so it gets the source's
 	past       past
 }
 
@@ -111,6 +112,11 @@ func (p *Plan) get(ctx context.Context, key string) (client.Item, error) {
 }
 
 func (p *Plan) readDefinition(ctx context.Context) error {
+	ended, err := p.get(ctx, p.endedKey())
+	if err != nil {
+		return err
+	}
+	p.lacksEnded = ended.Version == 0
 	it, err := p.get(ctx, p.definitionKey())
 	if err != nil || it.Version == 0 {
 		return err
@@ -161,14 +167,15 @@ func (p *Plan) setState(ctx context.Context, state keyformat.GroupState) error {
 		return err
 	}
 	t := p.newTxn(client.Managed(), client.ExactlyOnce()) // the next write needs the version, even if a response is lost
-	switch {
-	case state == "":
-		t.Delete(p.definitionKey()).Delete(p.endedKey())
-	case p.version == 0:
+	if state == "" {
+		t.Delete(p.definitionKey())
+	} else {
 		t.PutAs(p.definitionKey(), keyformat.TypeGroup, definition)
+	}
+	if p.lacksEnded && state == keyformat.RollingBack {
 		t.PutAs(p.endedKey(), keyformat.TypeGroup, strconv.AppendInt(nil, p.past.ended, 10))
-	default:
-		t.PutAs(p.definitionKey(), keyformat.TypeGroup, definition)
+	} else if p.lacksEnded && state == "" {
+		t.Delete(p.endedKey())
 	}
 	result, err := p.commit(ctx, t)
 	if err == nil {

@@ -69,8 +69,10 @@ func TestInterruptedAtEachRequest(t *testing.T) {
 				waited++
 				time.Sleep(5 * time.Second) // for a worker that would not wait
 				s.rollBack(to(early), rollback.Count{Journals: 2, Again: 2})
+				s.settle(want)
+			} else if got := s.folder("sum/"); !maps.Equal(got, want) {
+				s.Fatalf("interrupted at request %d, an active group has the sums %v", n, got)
 			}
-			s.settle(want)
 		}
 		if s.settle(want); waited < 10 {
 			s.Errorf("only %d interruptions have left the group waiting", waited)
@@ -357,6 +359,38 @@ func TestLackingGroupIsCreated(t *testing.T) {
 	})
 }
 
+// A lost partition can take any of the group's keys with it.
+func TestLostKeysAreRepaired(t *testing.T) {
+	inScene(t, func(s *scene) {
+		early, stop := s.begin()
+		s.append("{7}", "20")
+		s.append("{brief}", "1", "1")
+		s.settle(values{"{7}": "30", "{brief}": "2"})
+		s.deleteJournal("{brief}")
+		stop()
+		late := s.backup("")
+		lose := func(key string) { s.transact(client.NewTxn(client.Managed()).Delete(key)) }
+
+		lose("at/group/journals")
+		s.refused(to(early), "2 entries are gone")
+		s.rollBack(accepting(early), rollback.Count{Journals: 1, Again: 1, Lost: 2})
+
+		lose("at/group/ended")
+		lose("at/{7}")
+		s.refused(to(late), "cannot be counted")
+		s.rollBack(accepting(late), rollback.Count{Journals: 1, Uncounted: true})
+		s.refused(to(early), "2 entries are gone")
+		s.work(add)
+		s.settle(values{"{7}": "30", "{brief}": "2"})
+
+		lose("ledger/{7}")
+		s.rollBack(accepting(early), rollback.Count{Lost: 1})
+		if got := s.folder("at/"); len(got) > 0 {
+			s.Errorf("the positions are %v", got)
+		}
+	})
+}
+
 func TestSourceBeforeTheAdoption(t *testing.T) {
 	inScene(t, func(s *scene) {
 		version := map[string]api.Version{}
@@ -386,6 +420,7 @@ func TestSourceBeforeTheAdoption(t *testing.T) {
 		s.append("{7}", "20")
 		s.append("{low}", "20")
 		s.refused(to(old), "losses since that point cannot be counted: add --accept-loss")
+		s.refused(to(nil), "cannot be counted")
 		s.rollBack(accepting(old), rollback.Count{Journals: 7, Changed: 3, Again: 2, Uncounted: true})
 		s.settle(values{"{7}": "30", "{start}": "10"})
 		got := s.folder("at/")
@@ -425,6 +460,7 @@ func TestRefusedGroups(t *testing.T) {
 			s.plant(positions+"group/journals", keyformat.TypeGroup, fmt.Sprintf(`{"id":"1","journals":%q,%s}`, journals, rest))
 		}
 		with := func(effects ...string) rollback.Request { return rollback.Request{Positions: "at/", Effects: effects} }
+		s.plant("at/group/ended", keyformat.TypeGroup, "0")
 		define("at/", "../ledger/", `"state":"starting"`)
 		s.refused(with("sum/"), "ringkv group create")
 		define("at/", "../ledger/", `"state":"deleting"`)
