@@ -13,24 +13,37 @@ type Restored struct {
 	Expired uint64 `json:"expired,omitempty"`
 	// Indexes is how many indexes a restore into an empty cluster has brought. An import brings none.
 	Indexes int `json:"indexes,omitempty"`
+	// LeftOut is how many keys of consumer groups an import has not written. Keys that equal the cluster's count as Skipped.
+	LeftOut uint64 `json:"left_out,omitempty"`
 	// Journals is nil unless an import has something to report about journals.
 	Journals *RestoredJournals `json:"journals,omitempty"`
 }
 
 // RestoredJournals says what an import of a backup has done about journals.
 type RestoredJournals struct {
-	// Restarted names the journals that have started again since the backup, in byte order. Nothing of them was restored, because that
+	// Restarted names the journals that exist and may have another history, in byte order. Nothing of them was restored, because that
 	// would mix two histories: import them under another prefix. RestartedB64 has the keys that are not UTF-8. Both together name at
 	// most 10,000 journals, and RestartedCount counts all.
 	Restarted      []string `json:"restarted,omitempty"`
 	RestartedB64   [][]byte `json:"restarted_b64,omitempty"`
 	RestartedCount uint64   `json:"restarted_count,omitempty"`
-	// Entries is how many of the written keys are entries. They have new versions, so a consumer whose position is such an entry N must
-	// continue after N.0.
+	// Entries is how many of the written keys are entries. They have new versions, so a reader whose position is such an entry N must
+	// continue after N.0. Consumer groups need nothing.
 	Entries uint64 `json:"entries,omitempty"`
 	// CounterOmitted says that the prefix has selected entries without their counter, which was not restored.
 	CounterOmitted bool `json:"counter_omitted,omitempty"`
 }
+
+// IncompleteError is ErrRestoreIncomplete with its data.
+type IncompleteError struct {
+	Restored Restored
+	Detail   string // what was left out, and what to do
+}
+
+func (e *IncompleteError) Error() string { return e.Detail }
+
+// Unwrap returns ErrRestoreIncomplete.
+func (e *IncompleteError) Unwrap() error { return ErrRestoreIncomplete }
 
 // UndoRequest is the body of DELETE /v1/admin/restore, which only a standby needs.
 type UndoRequest struct {

@@ -77,7 +77,7 @@ var (
 	ErrSuspended = errors.New("the cluster is suspended")
 	// ErrNotEmpty is returned for a restore if the cluster has keys, or if another backup is being restored.
 	ErrNotEmpty = errors.New("the cluster is not empty")
-	// ErrWouldRepeat is returned for a restore into a live cluster that would make a consumer group repeat effects. Nothing was written.
+	// ErrWouldRepeat is returned only by nodes of 0.9.0, for a restore that would make a consumer group repeat effects.
 	ErrWouldRepeat = errors.New("a consumer group would repeat effects")
 	// ErrRestoreIncomplete is returned if a restore into a live cluster has left out keys of journals or consumer groups. It has written all
 	// other keys.

@@ -121,7 +121,9 @@ const (
 	QueryBrief       = "brief"     // of a standby's state: ask only partition 0, and count no keys
 	QueryAt          = "at"        // of a promotion: the cursor of the last restore point
 
-	QueryAllowRepeats = "allow_repeats" // of a restore: write even if a consumer group would repeat effects
+	QueryEffects      = "effects"       // of a restore: a prefix of the effects of groups that have not declared theirs; repeatable
+	QueryIgnoreGroups = "ignore_groups" // of a restore: also write the effects and absent journals of consumer groups
+	QueryAllowRepeats = "allow_repeats" // only nodes of 0.9.0 take it
 )
 
 // Limits of version 1.

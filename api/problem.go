@@ -13,7 +13,7 @@ const problemTypeBase = "https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS
 
 // Problem is the body of every error response: RFC 9457 problem details with additional members. As an error, it
 // matches the sentinel of its code. Where it has the data, it also matches *ConditionError, *TxnFailedError,
-// *TxnError, *LockHeldError, *KeyReusedError, *LimitError, *QuotaError or *InvalidError.
+// *TxnError, *LockHeldError, *KeyReusedError, *LimitError, *QuotaError, *IncompleteError or *InvalidError.
 type Problem struct {
 	Type      string  `json:"type"`
 	Title     string  `json:"title"`
@@ -34,6 +34,8 @@ type Problem struct {
 	Failed    []TxnFailure `json:"failed,omitempty"`     // of a transaction: all false conditions in order, or the operation that failed
 
 	Holder *LockHolder `json:"holder,omitempty"` // of the lock
+
+	Restored *Restored `json:"restored,omitempty"` // what an incomplete restore has done
 
 	EarlierStatus int `json:"earlier_status,omitempty"` // of the request that has used the idempotency key, if it is known
 }
@@ -84,6 +86,8 @@ func (p *Problem) fill(err error) {
 		p.Where, p.Limit, p.Actual, p.Unit = e.What, e.Limit, e.Actual, e.Unit
 	} else if e, ok := errors.AsType[*QuotaError](err); ok {
 		p.Limit, p.Unit = e.Limit, e.What
+	} else if e, ok := errors.AsType[*IncompleteError](err); ok {
+		p.Restored = &e.Restored
 	} else if e, ok := errors.AsType[*InvalidError](err); ok {
 		p.Where, p.Detail = e.Where, e.Error()
 	}
@@ -133,6 +137,8 @@ func (p *Problem) cause() error {
 		return &LimitError{What: p.Where, Limit: p.Limit, Actual: p.Actual, Unit: p.Unit}
 	case p.Code == CodeTooManyRequests && p.Limit > 0:
 		return &QuotaError{What: p.Unit, Limit: p.Limit}
+	case p.Code == CodeRestoreIncomplete && p.Restored != nil:
+		return &IncompleteError{Restored: *p.Restored, Detail: p.Detail}
 	case p.Code == CodeInvalid && p.Where != "":
 		return &InvalidError{Where: p.Where, Detail: p.predicate()}
 	default:

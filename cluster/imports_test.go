@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backups"
+	"github.com/ringkv/ringkv/cluster/backup/liverestore"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/test/rot"
 )
@@ -51,10 +52,10 @@ func TestImportBeside(t *testing.T) {
 			t.Fatalf("%d keys after refused imports, want 202", got)
 		}
 
-		for _, want := range []backups.Restored{{Keys: 199, Skipped: 1}, {Skipped: 200}} {
+		for _, want := range []liverestore.Counts{{Keys: 199, Skipped: 1}, {Skipped: 200}} {
 			done, err := n.restores.Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("old/"), Into: []byte("new/")})
 			c.must("import", err)
-			if done.Keys != want.Keys || done.Skipped != want.Skipped {
+			if done.Keys != want.Keys || done.Live.Skipped != want.Skipped {
 				t.Errorf("got %+v, want %+v", done, want)
 			}
 		}

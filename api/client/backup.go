@@ -55,13 +55,15 @@ func (c *Client) RestoreWith(ctx context.Context, backup io.Reader, opts Restore
 }
 
 // ImportBackup writes the keys of a backup that begin with prefix, with into in its place if that is not "", beside those that the
-// cluster has. Keys that exist are left as they are, but the counter of a journal rises to the backup's. Nothing is written before the
-// backup is verified. Unless the keys get another prefix, their TTLs are shortened as by Restore.
+// cluster has. Keys that exist are left as they are. Nothing is written before the backup is verified. Unless the keys get another prefix,
+// their TTLs are shortened as by Restore.
 //
-// A journal that has started again since the backup is not restored, and that is no error: check the result's Journals.
+// It creates no consumer group, and leaves out the positions, effects and absent journals of the cluster's groups. It adds entries to an
+// existing journal only if that continues the backup's.
 //
-// Errors: *Error, with ErrInvalid for an invalid backup, and ErrUnknownOutcome if some keys were written: then the same backup may be
-// sent again. With ErrWouldRepeat nothing was written, and the text says what to do instead.
+// Errors: *Error. With ErrRestoreIncomplete keys were left out, all others were written, and the result is valid. ErrInvalid is for an
+// invalid backup, and for a group with unknown effects. ErrUnknownOutcome means that some keys were written: then the same backup may be
+// sent again.
 func (c *Client) ImportBackup(ctx context.Context, backup io.Reader, prefix, into string) (api.Restored, error) {
 	return c.ImportBackupWith(ctx, backup, ImportBackupOptions{Prefix: prefix, Into: into})
 }
@@ -69,7 +71,14 @@ func (c *Client) ImportBackup(ctx context.Context, backup io.Reader, prefix, int
 // ImportBackupOptions are the options of ImportBackupWith. It needs one of Prefix and Into.
 type ImportBackupOptions struct {
 	Prefix, Into string // as for ImportBackup
-	// AllowRepeats restores even if a consumer group would repeat effects.
+	// Effects are the prefixes of the effects of all consumer groups that have not declared theirs. Nodes of 0.9.0 refuse it.
+	Effects []string
+	// IgnoreGroups also writes the effects of groups, and their absent journals, which they then handle from entry 1. Nodes of 0.9.0
+	// refuse it.
+	IgnoreGroups bool
+	// AllowRepeats has the effect of IgnoreGroups.
+	//
+	// Deprecated: Use IgnoreGroups.
 	AllowRepeats bool
 	// KeepTTL is as in RestoreOptions.
 	KeepTTL bool
@@ -82,9 +91,9 @@ func (c *Client) ImportBackupWith(ctx context.Context, backup io.Reader, opts Im
 	if opts.Prefix == "" && opts.Into == "" {
 		return api.Restored{}, &Error{Op: "import backup", Err: fmt.Errorf("%w: prefix and into are empty: Restore restores everything", ErrInvalid)}
 	}
-	q := url.Values{api.QueryPrefix: {opts.Prefix}, api.QueryInto: {opts.Into}}
-	if opts.AllowRepeats {
-		q.Set(api.QueryAllowRepeats, "true")
+	q := url.Values{api.QueryPrefix: {opts.Prefix}, api.QueryInto: {opts.Into}, api.QueryEffects: opts.Effects}
+	if opts.IgnoreGroups || opts.AllowRepeats {
+		q.Set(api.QueryIgnoreGroups, "true")
 	}
 	if opts.KeepTTL {
 		q.Set(api.QueryKeepTTL, "true")
@@ -95,6 +104,9 @@ func (c *Client) ImportBackupWith(ctx context.Context, backup io.Reader, opts Im
 func (c *Client) restore(ctx context.Context, target string, backup io.Reader) (api.Restored, error) {
 	var done api.Restored
 	resp, err := c.stream(ctx, "restore", http.MethodPost, target, backup)
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Restored != nil {
+		return *p.Restored, err
+	}
 	if err != nil {
 		return done, err
 	}

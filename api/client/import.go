@@ -20,6 +20,8 @@ type ImportOptions struct {
 	IfUnchanged bool
 	// OnChanged, if set, is called with each key that counts as ImportResult.Changed, under the same rules as Progress.
 	OnChanged func(key string)
+	// OnProtected, if set, is called with each key that counts as ImportResult.Protected, under the same rules as Progress.
+	OnProtected func(key string)
 	// Progress, if set, is called after every batch with the result so far, by one goroutine at a time. It must not block.
 	Progress func(ImportResult)
 }
@@ -30,6 +32,8 @@ type ImportResult struct {
 	Existed int // items that IfAbsent left out
 	Changed int // items that IfUnchanged left out, whose keys have another version and another value
 	Equal   int // items that IfUnchanged left out, whose keys have another version but the same value, as after an earlier Import
+	// Protected counts the items that were left out because they, or the keys in their place, are protected.
+	Protected int
 }
 
 // Import writes many items, much faster than Put. Of each item it takes Key, Value, TTL, ContentType and ContentEncoding, so the items of
@@ -41,6 +45,10 @@ type ImportResult struct {
 // Import is not atomic: after an error, or if ctx ends, some items are written and others not. It is safe to run it again with the same
 // items. An error that items yields ends it and is returned as it is. Do not modify values until Import returns.
 //
+// Import writes no protected key: no counter of a journal, and no position or definition of a consumer group. It leaves these out, writes
+// all other items, and then returns ErrRestoreIncomplete. Entries and effects are ordinary keys to it, as to Put. To copy journals, use
+// ImportBackup or the command "ringkv import".
+//
 // Errors: *Error with the key, or with the first of several keys that were sent together.
 func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts ImportOptions) (_ ImportResult, err error) {
 	ctx, o := c.observe(ctx, "import", "")
@@ -51,13 +59,28 @@ func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts 
 	}
 	keys := partitionKeys{ring: b.ring, principal: keyformat.Principal(c.auth.token())}
 	b.progress = opts.Progress
-	b.send = func(batch []bulkItem) error {
+	write := func(batch []bulkItem) error {
 		if opts.IfUnchanged && !opts.IfAbsent {
 			return b.writeUnchanged(ctx, batch, keys, opts.OnChanged)
 		}
 		return b.write(ctx, batch, keys, opts.IfAbsent)
 	}
-	return b.run(items, func(item *Item) (it bulkItem, err error) {
+	var protected string // one of the keys that were left out
+	b.send = func(batch []bulkItem) error {
+		err := write(batch)
+		if len(batch) > 1 || !errors.Is(err, ErrProtected) { // halves finds the key
+			return err
+		}
+		b.record(func(r *ImportResult) {
+			r.Protected++
+			protected = string(batch[0].op.Key)
+			if opts.OnProtected != nil {
+				opts.OnProtected(protected)
+			}
+		})
+		return nil
+	}
+	result, err := b.run(items, func(item *Item) (it bulkItem, err error) {
 		it.op, err = importOp(item, c.space)
 		it.version = item.Version
 		if opts.IfAbsent || opts.IfUnchanged && item.Version != 0 {
@@ -65,6 +88,11 @@ func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts 
 		}
 		return it, err
 	})
+	if err != nil || result.Protected == 0 {
+		return result, err
+	}
+	const text = `%w: left out %d protected keys of journals or consumer groups, such as this one: "ringkv import" can create journals`
+	return result, &Error{Op: "import", Key: protected, Outcome: api.Committed, Err: fmt.Errorf(text, ErrRestoreIncomplete, result.Protected)}
 }
 
 // importOp returns the operation that writes an item. Errors: *api.InvalidError, *api.LimitError.

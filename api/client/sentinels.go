@@ -24,7 +24,7 @@ var (
 	ErrSuspended = api.ErrSuspended
 	// ErrNotEmpty is returned by Restore when the cluster has keys, or when another backup is being restored.
 	ErrNotEmpty = api.ErrNotEmpty
-	// ErrWouldRepeat is returned by ImportBackup when a consumer group would repeat effects. Nothing was written.
+	// ErrWouldRepeat is returned by ImportBackup only if a node of 0.9.0 finds that a consumer group would repeat effects.
 	ErrWouldRepeat = api.ErrWouldRepeat
 	// ErrRestoreIncomplete is returned by ImportBackup and Import when they have left out keys of journals or consumer groups. They have
 	// written all other keys.

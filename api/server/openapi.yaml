@@ -2188,11 +2188,14 @@ paths:
         with another prefix in `into`, and if the backup has no plausible time.
 
         With `prefix` or `into` it is an import beside what is there: only absent keys are written, with new versions, after the whole
-        backup is verified. Clients go on. The counter of a journal rises to the backup's, and is written before the entries. Nothing is
-        restored of a journal that has started again since the backup. The status is 200 even then, so check `journals`.
+        backup is verified. Clients go on. An import creates no consumer group, and changes no counter of a journal. It adds absent entries
+        to a journal that has the backup's id, no lower counter and no differing entry.
 
-        An import gets 409 `would_repeat`, and writes nothing, if it would leave the position of a consumer group before an entry that the
-        group has handled. `detail` says what to do instead.
+        It leaves out other existing journals, and the positions, effects and absent journals of the cluster's consumer groups. It writes
+        everything else, and then answers 409 `restore_incomplete`, with the counts in `restored`.
+
+        If a group has not declared its effects, an import needs `effects`, `ignore_groups`, or an `into` without keys. Otherwise it gets
+        400, and writes nothing.
       parameters:
         - name: prefix
           in: query
@@ -2202,9 +2205,13 @@ paths:
           in: query
           description: Takes the place of `prefix` in the keys. By default they stay the same.
           schema: {type: string}
-        - name: allow_repeats
+        - name: effects
           in: query
-          description: Import even if a consumer group would repeat effects.
+          description: A prefix of the effects of the consumer groups that have not declared theirs. It may be repeated.
+          schema: {type: array, items: {type: string}}
+        - name: ignore_groups
+          in: query
+          description: Also write the effects of consumer groups, and their absent journals, which they then handle from entry 1.
           schema: {type: boolean, default: false}
         - name: keepttl
           in: query
@@ -3357,8 +3364,8 @@ components:
             outcome: aborted
     NotEmpty:
       description: |
-        `not_empty`: the cluster has keys, or another backup is being restored. `would_repeat`: an import would make a consumer group
-        repeat effects.
+        `not_empty`: the cluster has keys, or another backup is being restored. `restore_incomplete`: an import has left out keys of
+        journals or consumer groups, and has written all others. `not_json`: the definition of a consumer group cannot be parsed.
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
@@ -3670,6 +3677,7 @@ components:
         keys: {type: integer}
         bytes: {type: integer, description: Of keys and values.}
         skipped: {type: integer, description: "With `prefix` or `into`: keys that existed and were left as they are."}
+        left_out: {type: integer, description: "With `prefix` or `into`: keys of consumer groups that were not written."}
         expired: {type: integer, description: Keys that were left out because they have expired since the backup.}
         indexes: {type: integer, description: "Without `prefix` and `into`: the indexes that the backup has brought, if any."}
         journals:
@@ -3680,11 +3688,11 @@ components:
               type: array
               items: {type: string}
               description: |
-                Journals that have started again since the backup. Nothing of them was restored: import them with `into`. Together with
+                Journals that exist and may have another history. Nothing of them was restored: import them with `into`. Together with
                 `restarted_b64` it names at most 10,000.
             restarted_b64: {type: array, items: {type: string}, description: "The same in base64, for keys that are not UTF-8."}
             restarted_count: {type: integer, description: The number of all such journals.}
-            entries: {type: integer, description: "Entries that were written. They have new versions: a consumer at such an entry N continues after `N.0`."}
+            entries: {type: integer, description: "Entries that were written. They have new versions: a reader at such an entry N continues after `N.0`."}
             counter_omitted: {type: boolean, description: "The prefix has selected entries without their counter, which was not restored."}
     Version:
       description: Increases with every change of the key, even if the key is deleted and created again.
@@ -4609,6 +4617,7 @@ components:
             - suspended
             - not_empty
             - would_repeat
+            - restore_incomplete
             - other_history
             - index_not_found
             - index_exists
@@ -4640,6 +4649,7 @@ components:
           type: integer
           description: "Of `idempotency_key_reused`: the status of the earlier request, 412 if it changed nothing. Absent if the node cannot tell."
           enum: [200, 201, 204, 412]
+        restored: {$ref: "#/components/schemas/Restored"}
         holder:
           description: The holder of the lock.
           type: object

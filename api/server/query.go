@@ -33,7 +33,7 @@ var (
 	statsParams   = paramNames{api.QueryMinutes}
 	watchParams   = paramNames{api.QueryPrefix, api.QueryCursor, api.QueryKey, api.QueryInitial}
 	backupParams  = paramNames{api.QueryPrefix}
-	importParams  = paramNames{api.QueryPrefix, api.QueryInto, api.QueryAllowRepeats, api.QueryKeepTTL}
+	importParams  = paramNames{api.QueryPrefix, api.QueryInto, api.QueryEffects, api.QueryIgnoreGroups, api.QueryKeepTTL}
 	stepParams    = paramNames{api.QueryFrom, api.QueryTo, api.QueryTime}
 	resumeParams  = paramNames{api.QueryForce}
 	standbyParams = paramNames{api.QueryBrief}
@@ -44,11 +44,12 @@ var (
 
 // query has the parameters of a request: values[i] belongs to names[i], and is "" if absent or empty.
 type query struct {
-	names  paramNames
-	values [maxParams]string
-	seen   [maxParams]bool
-	bare   [maxParams]bool // the name stands without "="
-	err    error           // the first *api.InvalidError of parseQuery and the methods; their results are meaningless once it is set
+	names   paramNames
+	values  [maxParams]string
+	seen    [maxParams]bool
+	bare    [maxParams]bool // the name stands without "="
+	effects []string        // the values of api.QueryEffects, the only parameter that may be repeated
+	err     error           // the first *api.InvalidError of parseQuery and the methods; their results are meaningless once it is set
 }
 
 // parseQuery parses a form-encoded query with the given parameters. Unknown and repeated parameters and invalid escapes are errors.
@@ -67,6 +68,8 @@ func parseQuery(raw string, names paramNames) query {
 			q.invalid(name, "is unknown; this path has no parameters")
 		case i < 0:
 			q.invalid(name, "is unknown; allowed are "+strings.Join(names, ", "))
+		case name == api.QueryEffects:
+			q.effects = append(q.effects, value)
 		case q.seen[i]:
 			q.invalid(name, "appears more than once")
 		default:

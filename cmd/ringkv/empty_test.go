@@ -55,12 +55,12 @@ var emptyFlags = map[string]struct {
 	"txn":    {args: "--put=k=v", refused: "idempotency-key exactly-once literal-keys json" + stepFlags + clientFlags + credentialFlags, absent: "protocol"},
 	"import": {
 		args:    "CSV",
-		refused: "prefix key-column value-column if-absent overwrite as-data skip-bad allow-partial dry-run json node" + credentialFlags, absent: "encoding format",
+		refused: "prefix key-column value-column if-absent overwrite as-data skip-bad allow-partial effects ignore-groups dry-run json node" + credentialFlags, absent: "encoding format",
 	},
 	"lock": {args: "name --wait=0s -- true", emptyArgs: []int{3}, refused: "ttl wait owner json node" + credentialFlags},
 	"restore": {
 		args:    "ARCHIVE --at=latest --prefix=shop/ --into=check/ --overwrite",
-		refused: "prefix into database overwrite all-keys allow-repeats keep-ttl undo yes at key-file node" + credentialFlags,
+		refused: "prefix into database overwrite all-keys effects ignore-groups keep-ttl undo yes at key-file node" + credentialFlags,
 	},
 	"index":        {},
 	"index create": {args: "x --prefix=a/ --field=/n", refused: "prefix all-keys field json" + clientFlags + credentialFlags},

@@ -15,26 +15,17 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/storage/command"
 )
-
-// maxNamedJournals limits the journals that the result of an import names, and with them its memory.
-const maxNamedJournals = 10_000
-
-// ImportedJournals says what an import has done about journals.
-type ImportedJournals struct {
-	Restarted      []string // journals that have started again and were left as they are, sorted; at most maxNamedJournals
-	RestartedCount uint64   // all of them
-	Entries        uint64   // that were written
-	CounterOmitted bool     // the prefix has selected entries without their counter
-}
 
 // ImportOptions are the options of an import.
 type ImportOptions struct {
 	// Prefix selects the keys of the backup, and Into takes its place in their names.
 	Prefix, Into []byte
-	// AllowRepeats imports even if a consumer group would repeat effects.
-	AllowRepeats bool
+	// Effects and IgnoreGroups are as in liverestore.Config.
+	Effects      []string
+	IgnoreGroups bool
 	// KeepTTL gives the keys the TTLs that they have in the backup, even if they have expired since. So does another prefix in Into.
 	KeepTTL bool
 }
@@ -56,10 +47,9 @@ type selection struct {
 	aging        *backupfile.Aging // applies to items; nil if TTLs stay
 }
 
-// Import writes the keys of a backup that opts selects. Keys that exist are left as they are, except the
-// counters of journals: see package liverestore. Nothing is written before the whole backup has been verified: until then it is in a
-// temporary file of this node. Nor is anything written if liverestore.Check refuses. After any error Import may be repeated.
-// ErrUnknownOutcome means that some keys were written.
+// Import writes the keys of a backup that opts selects, by the rules of package liverestore. Keys that exist are left as they are. The
+// result says whether other keys were left out. Nothing is written before the whole backup has been verified: until then it is in a
+// temporary file of this node. After any error Import may be repeated. ErrUnknownOutcome means that some keys were written.
 func (r *Restorer) Import(ctx context.Context, body io.Reader, opts ImportOptions) (Restored, error) {
 	if r.cfg.Router.State() == nil {
 		return Restored{}, router.ErrNotMember
@@ -77,10 +67,15 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, opts ImportOption
 	}
 	defer func() { _ = file.Close() }()
 	s := &selection{file: file, prefix: opts.Prefix, into: opts.Into}
-	if err := s.eachItem(checkKeyLength); err != nil {
+	var survey liverestore.Survey
+	err = s.eachItem(func(it *command.RestoredItem) error {
+		survey.Add(&liverestore.Item{Key: string(it.Key), Value: it.Value, ContentType: it.ContentType})
+		return checkKeyLength(it)
+	})
+	if err != nil {
 		return Restored{}, err
 	}
-	done, err := r.write(ctx, s, opts)
+	done, err := r.write(ctx, s, &survey, opts)
 	switch {
 	case err != nil && done.Keys > 0:
 		err = fmt.Errorf("%w: %d keys were written; send the backup again for the others: %s", router.ErrUnknownOutcome, done.Keys, err.Error())
@@ -90,31 +85,24 @@ func (r *Restorer) Import(ctx context.Context, body io.Reader, opts ImportOption
 	return done, err
 }
 
-func (r *Restorer) write(ctx context.Context, s *selection, opts ImportOptions) (Restored, error) {
-	var restarted []string
+func (r *Restorer) write(ctx context.Context, s *selection, survey *liverestore.Survey, opts ImportOptions) (Restored, error) {
 	live := r.newLiveCluster()
-	cfg := liverestore.Config{
-		Cluster: live, Workers: live.writers, TempDir: r.cfg.DataDir, AllowRepeats: opts.AllowRepeats,
-		Prefix: string(s.prefix), Into: string(s.into), BackupPrefix: string(s.header.Prefix),
-		CheckSpace: func() error { return checkSpace(r.cfg.DiskUsage) },
-		Restarted: func(key string) {
-			if len(restarted) < maxNamedJournals {
-				restarted = append(restarted, key)
-			}
-		},
-	}
-	whole := &selection{file: s.file, aging: opts.aging(&s.header)}
-	s.aging = opts.aging(&s.header)
-	if err := liverestore.Check(ctx, cfg, whole.items); err != nil {
+	groups, err := listing.Groups(ctx, live.list)
+	if err != nil {
 		return Restored{}, err
 	}
-	res, err := liverestore.Run(ctx, cfg, s.items)
-	done := Restored{Keys: res.Keys, Bytes: res.Bytes, Skipped: res.Skipped}
-	done.Expired, _ = s.aging.Expired()
-	if res.Restarted > 0 || res.Entries > 0 || res.CounterOmitted {
-		slices.Sort(restarted)
-		done.Journals = &ImportedJournals{Restarted: restarted, RestartedCount: res.Restarted, Entries: res.Entries, CounterOmitted: res.CounterOmitted}
+	restore, err := liverestore.New(ctx, liverestore.Config{
+		Cluster: live, Groups: groups, Source: survey, Effects: opts.Effects, IgnoreGroups: opts.IgnoreGroups,
+		Prefix: string(s.prefix), Into: string(s.into), BackupPrefix: string(s.header.Prefix),
+		Workers: live.writers, TempDir: r.cfg.DataDir, CheckSpace: func() error { return checkSpace(r.cfg.DiskUsage) },
+	})
+	if err != nil {
+		return Restored{}, err
 	}
+	s.aging = opts.aging(&s.header)
+	res, err := restore.Run(ctx, s.items)
+	done := Restored{Keys: res.Keys, Bytes: res.Bytes, Live: res}
+	done.Expired, _ = s.aging.Expired()
 	return done, err
 }
 
@@ -188,7 +176,6 @@ func (s *selection) items(yield func(liverestore.Item, error) bool) {
 		}
 		item := liverestore.Item{
 			Key: string(it.Key), Value: slices.Clone(it.Value), ContentType: it.ContentType, TTL: time.Duration(it.TTL) * time.Millisecond,
-			Version: uint64(it.Version),
 		}
 		if !yield(item, nil) {
 			return stopped

@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,8 +17,10 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/routine"
-	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/txn"
@@ -78,43 +79,15 @@ func liveItem(it *keys.Item) liverestore.Item {
 }
 
 // List implements liverestore.Cluster.
-func (c *liveCluster) List(ctx context.Context, prefix, start, end string) ([]liverestore.Item, string, error) {
+func (c *liveCluster) List(ctx context.Context, prefix, start string) ([]liverestore.Item, string, error) {
 	page, err := c.list(ctx, listing.List{
-		Prefix: []byte(prefix), Start: []byte(start), End: []byte(end), Limit: importPageKeys, MaxBytes: importPageBytes,
+		Prefix: []byte(prefix), Start: []byte(start), End: codec.PrefixEnd([]byte(prefix)), Limit: importPageKeys, MaxBytes: importPageBytes,
 	})
 	items := make([]liverestore.Item, len(page.Items))
 	for i := range items {
 		items[i] = liveItem(&page.Items[i])
 	}
 	return items, string(page.Next), err
-}
-
-// Names implements liverestore.Cluster.
-func (c *liveCluster) Names(ctx context.Context, folder string, limit int) (names []string, _ error) {
-	folders := storage.Folders{Delimiter: "/", PrefixBytes: len(folder)}
-	list := listing.List{
-		Prefix: []byte(folder), Start: []byte(folder), End: storage.PastFolder([]byte(folder), false), MaxBytes: importPageBytes,
-		KeysOnly: true, Delimiter: folders.Delimiter, PrefixBytes: folders.PrefixBytes,
-	}
-	for len(names) < limit {
-		list.Limit = limit - len(names)
-		page, err := c.list(ctx, list)
-		for i := range page.Items {
-			name := page.Items[i].Key
-			if sub := folders.Of(name); sub != nil {
-				name = sub
-				if bytes.HasPrefix(page.Next, sub) {
-					page.Next = storage.PastFolder(sub, false)
-				}
-			}
-			names = append(names, string(name))
-		}
-		list.Start = page.Next
-		if err != nil || page.Next == nil {
-			return names, err
-		}
-	}
-	return names, nil
 }
 
 func (c *liveCluster) list(ctx context.Context, list listing.List) (page listing.Page, err error) {
@@ -125,12 +98,12 @@ func (c *liveCluster) list(ctx context.Context, list listing.List) (page listing
 	return page, err
 }
 
-// Create implements liverestore.Cluster.
-func (c *liveCluster) Create(ctx context.Context, items iter.Seq2[liverestore.Item, error]) (liverestore.Counts, error) {
+// Write implements liverestore.Cluster. It replaces no key, so it meets no protected one.
+func (c *liveCluster) Write(ctx context.Context, items iter.Seq2[liverestore.Item, error], _ func(string)) (liverestore.Counts, error) {
 	var written, size, skipped atomic.Uint64
 	g, ctx := errgroup.WithContext(ctx)
 	create := func(it liverestore.Item) error {
-		ok, unsure, err := c.put(ctx, it, 0)
+		ok, unsure, err := c.put(ctx, it)
 		switch {
 		case err != nil:
 		case ok || unsure: // a retry finds the key that an earlier attempt has written
@@ -161,33 +134,45 @@ func (c *liveCluster) Create(ctx context.Context, items iter.Seq2[liverestore.It
 	return liverestore.Counts{Keys: written.Load(), Bytes: size.Load(), Skipped: skipped.Load()}, err
 }
 
-// Swap implements liverestore.Cluster. It writes the keys one by one only if the node has no coordinator, or if an entry is so large
-// that no append can have written it.
-func (c *liveCluster) Swap(ctx context.Context, it liverestore.Item, version uint64, entries ...liverestore.Item) (bool, error) {
-	if len(entries) > 0 && c.txns != nil {
-		if ok, err := c.transact(ctx, swapRequest(it, version, entries)); !errors.Is(err, txn.ErrTooLarge) {
-			return ok, err
+// Extend implements liverestore.Cluster.
+func (c *liveCluster) Extend(ctx context.Context, counter liverestore.Item, entries []liverestore.Item) (bool, error) {
+	if c.txns == nil {
+		return false, fmt.Errorf("%w: this node does not run transactions yet", router.ErrUnavailable)
+	}
+	ok, err := c.transact(ctx, c.extendRequest(counter, entries))
+	if len(entries) != 1 || !errors.Is(err, txn.ErrTooLarge) {
+		return ok, err
+	}
+	if counter.Version == 0 { // a put has written this entry, which is too large for a transaction
+		if ok, err := c.Extend(ctx, counter, nil); !ok {
+			return false, err
 		}
 	}
-	ok, _, err := c.put(ctx, it, command.Version(version))
-	for i := 0; ok && i < len(entries); i++ {
-		ok, _, err = c.put(ctx, entries[i], 0)
-	}
+	ok, _, err = c.put(ctx, entries[0])
 	return ok, err
 }
 
-func swapRequest(it liverestore.Item, version uint64, entries []liverestore.Item) *txn.Request {
+func (c *liveCluster) extendRequest(counter liverestore.Item, entries []liverestore.Item) *txn.Request {
 	var r txn.Request
-	for _, w := range append([]liverestore.Item{it}, entries...) {
+	protects := c.cfg.Level() >= feature.ProtectedKeys
+	if key := []byte(counter.Key); counter.Version == 0 {
+		entries, r.Managed = append([]liverestore.Item{counter}, entries...), protects
+	} else {
+		number, _ := counter.Number()
+		r.If = append(r.If, command.TxnCondition{Test: command.TestBounds, Key: key, Min: &number})
+		if protects && keyformat.IsProtected(counter.ContentType) {
+			r.If = append(r.If, command.TxnCondition{Test: command.TestContentType, Key: key, Value: []byte(counter.ContentType)})
+		}
+	}
+	for _, w := range entries {
 		key := []byte(w.Key)
-		r.If = append(r.If, command.TxnCondition{Test: command.TestVersion, Key: key})
+		r.If = append(r.If, command.TxnCondition{Test: command.TestAbsent, Key: key})
 		put := command.TxnOp{Kind: command.OpPut, Key: key, Value: w.Value, ContentType: []byte(w.ContentType)}
 		if w.TTL > 0 {
 			put.TTL = command.Millis(w.TTL.Milliseconds()) + 1 // the clock of a partition is rounded down
 		}
 		r.Then = append(r.Then, put)
 	}
-	r.If[0].Want = command.Version(version)
 	return &r
 }
 
@@ -226,14 +211,10 @@ func asWriteError(err error) error {
 	return fmt.Errorf("%w: %s", sentinel, err.Error())
 }
 
-// put writes a key if it has this version, or for 0 is absent.
-func (c *liveCluster) put(ctx context.Context, it liverestore.Item, version command.Version) (ok, unsure bool, err error) {
+// put writes a key if it is absent.
+func (c *liveCluster) put(ctx context.Context, it liverestore.Item) (ok, unsure bool, err error) {
 	w := keys.Write{Key: []byte(it.Key), Value: it.Value, ContentType: it.ContentType, TTL: it.TTL}
-	if version == 0 {
-		w.Cond.IfNoneMatchAny = true
-	} else {
-		w.Cond.IfMatch = []command.Version{version}
-	}
+	w.Cond.IfNoneMatchAny = true
 	unsure, err = retry(ctx, func(ctx context.Context) error {
 		_, _, err := c.cfg.Store.Write(ctx, w)
 		return err

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cluster/backup/liverestore"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
 	"github.com/ringkv/ringkv/cluster/replication/router"
@@ -70,11 +71,9 @@ type RestoreOptions struct {
 // Restored says what a restore brought.
 type Restored struct {
 	Keys, Bytes uint64
-	Skipped     uint64 // keys that an import left as they were
-	Expired     uint64 // keys that were left out, because they have expired since the backup
-	Indexes     int    // that a restore into an empty cluster has brought
-	// Journals is nil unless an import has something to report about journals.
-	Journals *ImportedJournals
+	Expired     uint64             // keys that were left out, because they have expired since the backup
+	Indexes     int                // that a restore into an empty cluster has brought
+	Live        liverestore.Result // of an import
 }
 
 // partitions returns the number of partitions. Error: router.ErrNotMember.

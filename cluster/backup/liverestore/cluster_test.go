@@ -11,35 +11,48 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
-	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 var errCut = errors.New("the connection was cut")
 
-// fakeCluster is a Cluster and an Overwriter in memory.
+// fakeCluster is a Cluster in memory.
 type fakeCluster struct {
-	mu       sync.Mutex
-	items    map[string]Item
-	version  uint64
-	written  []string // the keys that the restore has written, in their order
-	commits  []int    // how many of them each transaction has written
-	listings int      // calls of Names
-	// beforeWrite runs with mu held. Its error fails the write.
-	beforeWrite func(key string) error
+	overwrite bool
+
+	mu      sync.Mutex
+	items   map[string]Item
+	version uint64
+	reads   int
+	// beforeWrite runs with mu held, before each transaction. Its error fails the write.
+	beforeWrite func() error
 }
 
-// parse returns the items of a text such as "{j}=2 {j}#1=a". "#1" stands for the end of the key of entry 1.
+// parse returns the items of a text such as "{j}=2:x {j}#1=a". "#1" stands for the end of the key of entry 1, and ":x" marks the counter of
+// the journal with the id x. A value with "@" is a position, and one in braces a definition. "!" ends an expired entry.
 func parse(text string) (items []Item) {
 	for field := range strings.FieldsSeq(text) {
 		name, value, _ := strings.Cut(field, "=")
 		parts := strings.Split(name, "#")
-		key := parts[0]
+		it := Item{Key: parts[0]}
 		for _, digits := range parts[1:] {
 			number, _ := strconv.ParseInt(digits, 10, 64)
-			key = entryKey(key, number)
+			it.Key = entryKey(it.Key, number)
 		}
-		items = append(items, Item{Key: key, Value: []byte(value)})
+		switch number, id, marked := strings.Cut(value, ":"); {
+		case strings.HasPrefix(value, "{"):
+			it.ContentType = keyformat.TypeGroup
+		case strings.Contains(value, "@"):
+			it.ContentType = keyformat.TypePosition
+		case strings.HasSuffix(value, "!"):
+			value, it.TTL = value[:len(value)-1], time.Millisecond
+		case marked:
+			value, it.ContentType = number, keyformat.JournalID(id).CounterType()
+		}
+		it.Value = []byte(value)
+		items = append(items, it)
 	}
 	return items
 }
@@ -58,18 +71,12 @@ func (c *fakeCluster) set(items ...Item) {
 	}
 }
 
-// appendTo appends as a transaction does.
-func (c *fakeCluster) appendTo(key, value string) {
-	n, _ := parseNumber(c.items[key].Value)
-	c.set(parse(fmt.Sprintf("%[1]s=%[2]d %[1]s#%[2]d=%[3]s", key, n+1, value))...)
-}
-
 func (c *fakeCluster) want(t *testing.T, text string) {
 	t.Helper()
 	values := func(c *fakeCluster) map[string]string {
 		values := map[string]string{}
 		for key, it := range c.items {
-			values[key] = string(it.Value)
+			values[key] = strings.TrimSpace(fmt.Sprintf("%s %s", it.Value, it.ContentType))
 		}
 		return values
 	}
@@ -79,20 +86,19 @@ func (c *fakeCluster) want(t *testing.T, text string) {
 }
 
 func (c *fakeCluster) Get(_ context.Context, key string) (Item, error) {
-	if len(key) > command.MaxKeyBytes {
-		return Item{}, errors.New("the key is too long")
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.reads++
 	return c.items[key], nil
 }
 
 // List returns pages of two keys.
-func (c *fakeCluster) List(_ context.Context, _, start, end string) (page []Item, next string, _ error) {
+func (c *fakeCluster) List(_ context.Context, prefix, start string) (page []Item, next string, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.reads++
 	for _, key := range slices.Sorted(maps.Keys(c.items)) {
-		if key < start || key >= end {
+		if key < start || !strings.HasPrefix(key, prefix) {
 			continue
 		}
 		if len(page) == 2 {
@@ -103,93 +109,86 @@ func (c *fakeCluster) List(_ context.Context, _, start, end string) (page []Item
 	return page, "", nil
 }
 
-func (c *fakeCluster) Names(_ context.Context, folder string, limit int) (names []string, _ error) {
+// commit writes items if holds returns true.
+func (c *fakeCluster) commit(holds func() bool, items ...Item) (bool, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.listings++
-	for key := range c.items {
-		if rest, ok := strings.CutPrefix(key, folder); ok {
-			names = append(names, folder+strings.SplitAfter(rest, "/")[0])
-		}
-	}
-	slices.Sort(names)
-	names = slices.Compact(names)
-	return names[:min(len(names), limit)], nil
-}
-
-// put writes an item and creates entries, all or nothing.
-func (c *fakeCluster) put(it Item, holds func(old Item) bool, entries ...Item) (bool, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	all := append([]Item{it}, entries...)
-	for _, it := range all {
-		if c.beforeWrite == nil {
-			break
-		}
-		if err := c.beforeWrite(it.Key); err != nil {
+	if c.beforeWrite != nil {
+		if err := c.beforeWrite(); err != nil {
 			return false, err
 		}
 	}
-	if !holds(c.items[it.Key]) || slices.ContainsFunc(entries, func(e Item) bool { return c.items[e.Key].Version != 0 }) {
+	if !holds() {
 		return false, nil
 	}
-	c.set(all...)
-	for _, it := range all {
-		c.written = append(c.written, it.Key)
-	}
-	c.commits = append(c.commits, len(all))
+	c.set(items...)
 	return true, nil
 }
 
-func (c *fakeCluster) putAll(items iter.Seq2[Item, error], holds func(old Item) bool) (done Counts, _ error) {
+func (c *fakeCluster) Write(_ context.Context, items iter.Seq2[Item, error], refused func(string)) (done Counts, _ error) {
 	for it, err := range items {
-		written := false
-		if err == nil {
-			written, err = c.put(it, holds)
-		}
-		switch {
-		case err != nil:
+		if err != nil {
 			return done, err
-		case written:
-			done.Keys++
-		default:
-			done.Skipped++
+		}
+		_, err = c.commit(func() bool {
+			switch old := c.items[it.Key]; {
+			case old.Version != 0 && !c.overwrite:
+				done.Skipped++
+			case keyformat.IsProtected(old.ContentType) || keyformat.IsProtected(it.ContentType):
+				refused(it.Key)
+			default:
+				done.Keys++
+				return true
+			}
+			return false
+		}, it)
+		if err != nil {
+			return done, err
 		}
 	}
 	return done, nil
 }
 
-func (c *fakeCluster) Create(_ context.Context, items iter.Seq2[Item, error]) (Counts, error) {
-	return c.putAll(items, func(old Item) bool { return old.Version == 0 })
+func (c *fakeCluster) Extend(_ context.Context, counter Item, entries []Item) (bool, error) {
+	if counter.Version == 0 {
+		entries = append([]Item{counter}, entries...)
+	}
+	return c.commit(func() bool {
+		live := c.items[counter.Key]
+		has, _ := live.Number()
+		want, _ := counter.Number()
+		if counter.Version != 0 && (has < want || keyformat.IsProtected(counter.ContentType) && live.ContentType != counter.ContentType) {
+			return false
+		}
+		return !slices.ContainsFunc(entries, func(e Item) bool { return c.items[e.Key].Version != 0 })
+	}, entries...)
 }
 
-func (c *fakeCluster) Replace(_ context.Context, items iter.Seq2[Item, error]) (Counts, error) {
-	return c.putAll(items, func(Item) bool { return true })
-}
-
-func (c *fakeCluster) Swap(_ context.Context, it Item, version uint64, entries ...Item) (bool, error) {
-	return c.put(it, func(old Item) bool { return old.Version == version }, entries...)
-}
-
-func (c *fakeCluster) Raise(_ context.Context, it Item, limit int64) (bool, error) {
-	return c.put(it, func(old Item) bool {
-		n, ok := parseNumber(old.Value)
-		return ok && n < limit
+// restore restores items. The cluster's groups are those that it has the definitions of.
+func (c *fakeCluster) restore(t *testing.T, cfg Config, source []Item) (Result, error) {
+	for _, it := range c.items {
+		if g, ok := GroupOf(&it); ok {
+			cfg.Groups = append(cfg.Groups, g)
+		}
+	}
+	cfg.Cluster, cfg.ReadNumbers = c, c.overwrite && !cfg.Import
+	return run(t, cfg, func(yield func(Item, error) bool) {
+		for i := 0; i < len(source) && yield(source[i], nil); i++ {
+		}
 	})
 }
 
-// restore returns the names of the restarted journals too.
-func (c *fakeCluster) restore(t *testing.T, cfg Config, overwrite bool, source []Item) (Result, string, error) {
-	var names []string
-	cfg.Cluster, cfg.Workers, cfg.TempDir = c, 4, t.TempDir()
-	cfg.Restarted = func(key string) { names = append(names, key) }
-	if overwrite {
-		cfg.Overwrite = c
+func run(t *testing.T, cfg Config, source iter.Seq2[Item, error]) (Result, error) {
+	cfg.Workers, cfg.Source = 4, &Survey{}
+	if cfg.TempDir == "" {
+		cfg.TempDir = t.TempDir()
 	}
-	res, err := Run(t.Context(), cfg, withoutErrors(source))
-	if res.Restarted != uint64(len(names)) {
-		t.Errorf("the result counts %d journals, but %q were named", res.Restarted, names)
+	for it := range source {
+		cfg.Source.Add(&it)
 	}
-	slices.Sort(names)
-	return res, strings.Join(names, " "), err
+	r, err := New(t.Context(), cfg)
+	if err != nil {
+		return Result{}, err
+	}
+	return r.Run(t.Context(), source)
 }

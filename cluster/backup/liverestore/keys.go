@@ -8,17 +8,14 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-const (
-	// suffixBytes is the length of the slash and the digits that end the key of an entry.
-	suffixBytes = 1 + 19
-	// maxAppended is the highest number with a leading zero. No journal reaches it by appends, but times in nanoseconds lie above it.
-	maxAppended = 1e18 - 1
-)
+// suffixBytes is the length of the slash and the digits that end the key of an entry.
+const suffixBytes = 1 + 19
 
-// splitEntry returns the journal and the number of a key that has the form of an entry. For other keys it returns the key and 0.
+// splitEntry returns the journal and the number of a key that has the form of an entry. For other keys it returns the key and 0. The first
+// digit must be 0: no journal gets beyond that by appends, but a time in nanoseconds has 19 digits too.
 func splitEntry(key string) (journal string, number int64) {
 	slash := len(key) - suffixBytes
-	if slash <= 0 || key[slash] != '/' || !ring.HasTag([]byte(key[:slash])) {
+	if slash <= 0 || key[slash:slash+2] != "/0" || !ring.HasTag([]byte(key[:slash])) {
 		return key, 0
 	}
 	n, err := strconv.ParseUint(key[slash+1:], 10, 63)
@@ -37,10 +34,10 @@ func HasEntryForm(key []byte) bool {
 // KeyToRead returns the key that a restore must read before it replaces an item, because the item may be that journal's counter or entry.
 // For other items it returns "". into is Config.Into.
 func KeyToRead(key string, value []byte, into string) string {
-	if journal, number := splitEntry(key); number > 0 && number <= maxAppended && len(journal) >= len(into) {
+	if journal, number := splitEntry(key); number > 0 && len(journal) >= len(into) {
 		return journal
 	}
-	if _, isNumber := parseNumber(value); isNumber && mayBeCounter(key) {
+	if isTaggedNumber(&Item{Key: key, Value: value}) {
 		return key
 	}
 	return ""
@@ -56,27 +53,19 @@ func entryKey(journal string, number int64) string {
 	return string(command.EntryKey([]byte(journal), number))
 }
 
-// depth returns how many numbers of entries end a key. The key of a journal can end with one: an ID may have 19 digits.
-func depth(key string) int {
-	journal, number := splitEntry(key)
-	if number == 0 {
-		return 0
-	}
-	return 1 + depth(journal)
+// isTaggedNumber reports whether an item has the key and the value of a counter.
+func isTaggedNumber(it *Item) bool {
+	_, isNumber := it.Number()
+	return isNumber && len(it.Key)+suffixBytes <= command.MaxKeyBytes && ring.HasTag([]byte(it.Key))
 }
 
-// mayBeCounter reports whether transactions can append to a key.
-func mayBeCounter(key string) bool {
-	return len(key)+suffixBytes <= command.MaxKeyBytes && ring.HasTag([]byte(key))
-}
-
-// parseNumber returns the integer that a value spells, or 0 and false.
-func parseNumber(value []byte) (int64, bool) {
-	if len(value) > suffixBytes {
+// Number returns the value of a counter, or 0 and false if no counter can have the item's value.
+func (it *Item) Number() (int64, bool) {
+	if len(it.Value) > suffixBytes {
 		return 0, false
 	}
-	n, err := strconv.ParseInt(string(value), 10, 64)
-	if err != nil || strconv.FormatInt(n, 10) != string(value) {
+	n, err := strconv.ParseInt(string(it.Value), 10, 64)
+	if err != nil || n < 0 || strconv.FormatInt(n, 10) != string(it.Value) {
 		return 0, false
 	}
 	return n, true

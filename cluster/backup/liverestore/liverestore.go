@@ -1,16 +1,18 @@
-// Package liverestore writes the keys of a backup into a cluster that is in use. It owns the rules for journals, which DESIGN.md
-// explains: a restore never lowers a counter, reports each journal that has two histories, leaves equal entries as they are, and writes
-// the journals after all other keys. Check refuses a restore that would make a consumer group repeat effects.
+// Package liverestore writes the keys of a backup or an export into a cluster that is in use. It owns the rules for journals and consumer
+// groups, which DESIGN.md explains: a restore creates no group, leaves the cluster's groups alone, changes no counter and replaces no entry.
 //
 // A node and the command line both use it, each with a Cluster of its own. It reads no backup and verifies none. Its memory does not
 // grow with the number of keys.
 package liverestore
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"sync"
 	"time"
+
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // Item is a key of the source or of the cluster.
@@ -19,139 +21,128 @@ type Item struct {
 	Value       []byte
 	ContentType string
 	TTL         time.Duration // left; 0 means no expiry
-	Version     uint64        // 0 if the key is absent in the cluster; only Check uses that of the source
+	Version     uint64        // 0 if the key is absent in the cluster; that of the source is passed on to Cluster.Write
 }
 
 func (it *Item) size() uint64 { return uint64(len(it.Key) + len(it.Value)) }
-
-// Counts says what was written.
-type Counts struct {
-	Keys    uint64
-	Bytes   uint64 // of keys and values; complete only if Cluster.Create counts them
-	Skipped uint64 // keys that existed, and were left as they are
-}
 
 // Cluster is the cluster that receives the keys. Its methods are called concurrently, and retry temporary errors.
 type Cluster interface {
 	// Get reads a key. An absent key is no error.
 	Get(ctx context.Context, key string) (Item, error)
-	// List returns the first keys in [start, end) with their values, and the start of the next page, "" after the last one. All keys of
-	// the range begin with prefix, which has a tag.
-	List(ctx context.Context, prefix, start, end string) (page []Item, next string, err error)
-	// Names returns the first keys and folders directly below a folder, up to limit. The folder may be "". If the caller may not list it,
-	// it has none.
-	Names(ctx context.Context, folder string, limit int) ([]string, error)
-	// Create writes the items whose keys are absent. It may delay any write until the items end, and succeeds only when the cluster has
-	// acknowledged all. It returns its counts even after an error.
-	Create(ctx context.Context, items iter.Seq2[Item, error]) (Counts, error)
-	// Swap writes an item if its key has this version, or for 0 is absent. The same transaction creates the entries, which have the item's
-	// tag. It writes nothing if one of them exists. It may return false although it has written.
-	Swap(ctx context.Context, it Item, version uint64, entries ...Item) (bool, error)
-}
-
-// Overwriter replaces keys of the Cluster.
-type Overwriter interface {
-	// Replace writes items. Those of one tag become visible in their order. It returns its counts even after an error.
-	Replace(ctx context.Context, items iter.Seq2[Item, error]) (Counts, error)
-	// Raise writes an item if its key is a number below limit.
-	Raise(ctx context.Context, it Item, limit int64) (bool, error)
-}
-
-// Batcher writes several keys with one request, if they are no journals. It saves the reads of each key.
-type Batcher interface {
-	// Partition returns the partition of a key.
-	Partition(key string) int
-	// WriteBatch writes up to batchKeys items of one partition, each on the condition that no key has the form of its entries. It replaces
-	// a key only with overwrite. It returns the items that it has neither written nor skipped, for whatever reason.
-	WriteBatch(ctx context.Context, items []Item, overwrite bool) (done Counts, rest []Item)
+	// List returns the first keys with a prefix from start on, with their values, and the start of the next page, "" after the last one.
+	List(ctx context.Context, prefix, start string) (page []Item, next string, err error)
+	// Write writes ordinary keys, and decides whether they replace those that exist. It passes a key that the cluster protects to refused.
+	// It returns its counts even after an error.
+	Write(ctx context.Context, items iter.Seq2[Item, error], refused func(key string)) (Counts, error)
+	// Extend creates absent entries of a journal in one transaction. If counter.Version is 0, it creates the counter too. Otherwise the
+	// cluster's counter must be at least counter.Value, and have its content type if that is a protected one. Extend writes nothing if a
+	// condition fails. It may return false although it has written.
+	Extend(ctx context.Context, counter Item, entries []Item) (bool, error)
 }
 
 // Config describes one restore.
 type Config struct {
-	Cluster   Cluster
-	Overwrite Overwriter // nil: keys that exist stay, except counters that are too low
-	Batcher   Batcher    // may be nil
+	Cluster Cluster
+	Groups  []keyformat.Group // those of the cluster
+	Source  *Survey           // must have all items of the source before Run
 
 	// Prefix selected the keys of the source, and Into has taken its place. BackupPrefix is the prefix of the backup itself.
 	Prefix, Into, BackupPrefix string
-	// Restarted is called once for each journal that has started again, by one goroutine at a time.
-	Restarted func(key string)
-	// Unreadable, if set, reports the keys that may be written but not read. Unless KeyToRead names one, it counts as no journal.
+	// Effects stand for the effects of each group that has not declared any.
+	Effects []string
+	// IgnoreGroups admits the effects of groups, and their absent journals.
+	IgnoreGroups bool
+	// Import says that the source is a file that need not come from a cluster. Unknown effects then matter only if it has their group, so
+	// Source must be complete before New.
+	Import bool
+	// ReadNumbers says that Cluster.Write replaces keys, and that a number must not replace a counter that has no mark yet.
+	ReadNumbers bool
+	// Unreadable, if set, reports the keys that may be written but not read. Such a key counts as a journal only if the source shows that.
 	Unreadable func(key string) bool
-	// AllowRepeats makes Check refuse nothing.
-	AllowRepeats bool
 
 	Workers    int          // journals that are restored at the same time, at least 1
 	TempDir    string       // for the sorted entries; default: that of the system
 	CheckSpace func() error // if set, its error ends a write to TempDir
 }
 
-// Result says what a restore has done.
-type Result struct {
-	Counts
-	Entries        uint64 // how many of the written keys are entries of journals
-	Restarted      uint64 // journals that have started again
-	CounterOmitted bool   // a prefix has selected entries without their counter
-}
+// Restore is one restore.
+type Restore struct {
+	cfg    Config
+	owners owners
 
-// restore is one call of Run.
-type restore struct {
-	Config
-	// postponed collects the journals until all other keys are restored. From then on it is nil. It changes only between rounds.
-	postponed *sorter
-	// folderKeys collects the key group/journals of each consumer group during the first round.
-	folderKeys *sorter
-
-	mu     sync.Mutex // guards result
+	mu     sync.Mutex // guards result and ordinary
 	result Result
+	// ordinary has the keys that have turned out to belong to no journal. Those with the same name keep their order.
+	ordinary *spill
 }
 
-// Run restores the source, whose items have their new keys and may come in any order. It keeps their values. The Result is valid after an
-// error too, and the same restore may then run again.
-func Run(ctx context.Context, cfg Config, source iter.Seq2[Item, error]) (Result, error) {
-	r := &restore{Config: cfg}
-	journals, err := r.restoreOthers(ctx, source)
+// New prepares a restore, and writes nothing. Errors: *UnknownEffectsError, and those of the Cluster.
+func New(ctx context.Context, cfg Config) (*Restore, error) {
+	r := &Restore{cfg: cfg, owners: newOwners(&cfg), result: Result{Groups: map[string]uint64{}}}
+	return r, r.checkEffects(ctx)
+}
+
+// Run restores items of the source, which have their new keys and may come in any order. It keeps their values. The Result covers all
+// calls so far. It is valid after an error too, and the same restore may then begin again.
+func (r *Restore) Run(ctx context.Context, source iter.Seq2[Item, error]) (Result, error) {
+	later := newSorter(&r.cfg)
+	defer later.close()
+	r.ordinary = &spill{cfg: &r.cfg}
+	defer r.ordinary.close()
+	err := r.write(ctx, r.plainItems(ctx, source, later))
 	if err == nil {
-		err = r.restoreSorted(ctx, journals)
+		err = r.restoreSorted(ctx, later)
+	}
+	if err == nil && r.ordinary.size() > 0 {
+		err = r.write(ctx, r.ordinary.items)
 	}
 	return r.result, err
 }
 
-// restoreOthers restores all keys that belong to no journal. It returns the sorted records of the journals, nil if there are none.
-func (r *restore) restoreOthers(ctx context.Context, source iter.Seq2[Item, error]) (*spill, error) {
-	r.postponed, r.folderKeys = newSorter(&r.Config), newSorter(&r.Config)
-	defer r.folderKeys.close()
-	defer func() {
-		r.postponed.close()
-		r.postponed = nil
-	}()
-	sorted, err := r.runRound(ctx, func(ctx context.Context, rd *round) error { return rd.readSource(ctx, source) })
-	if err != nil {
-		return nil, err
-	}
-	if err := r.restoreSorted(ctx, sorted); err != nil {
-		return nil, err
-	}
-	// Workers handle no journal without a position while this key is gone. So it follows all positions and effects.
-	if sorted, err = r.folderKeys.finish(ctx); err != nil {
-		return nil, err
-	}
-	if err := r.restoreSorted(ctx, sorted); err != nil {
-		return nil, err
-	}
-	return r.postponed.finish(ctx)
+func (r *Restore) write(ctx context.Context, items iter.Seq2[Item, error]) error {
+	done, err := r.cfg.Cluster.Write(ctx, items, r.nameJournal)
+	r.count(done)
+	return err
 }
 
-func (r *restore) count(done Counts) {
-	r.update(func(res *Result) {
-		res.Keys += done.Keys
-		res.Bytes += done.Bytes
-		res.Skipped += done.Skipped
-	})
+// plainItems yields the items that can be written without a look at the cluster, and adds the others to later.
+func (r *Restore) plainItems(ctx context.Context, source iter.Seq2[Item, error], later *sorter) iter.Seq2[Item, error] {
+	return func(yield func(Item, error) bool) {
+		for it, err := range source {
+			err = cmp.Or(err, context.Cause(ctx))
+			rec, plain := r.route(it)
+			if err == nil && !plain {
+				if err = later.add(rec); err == nil {
+					continue
+				}
+			}
+			if !yield(it, err) || err != nil {
+				return
+			}
+		}
+	}
 }
 
-func (r *restore) update(change func(*Result)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	change(&r.result)
+// route returns an item as a part of its family, and whether it can be written at once.
+func (r *Restore) route(it Item) (_ record, plain bool) {
+	if keyformat.IsProtected(it.ContentType) {
+		return record{Item: it}, false
+	}
+	if key, number := splitEntry(it.Key); number > 0 {
+		if len(key) < r.sharedBytes() {
+			r.update(func(res *Result) { res.CounterOmitted = true })
+		}
+		return record{Item: it, number: number}, false
+	}
+	return record{Item: it}, !r.cfg.Source.mayHaveEntries(it.Key) && !r.mayReplaceCounter(&it) && r.groupOf(it.Key) == ""
+}
+
+func (r *Restore) mayReplaceCounter(it *Item) bool { return r.cfg.ReadNumbers && isTaggedNumber(it) }
+
+func (r *Restore) mayRead(key string) bool { return r.cfg.Unreadable == nil || !r.cfg.Unreadable(key) }
+
+// sharedBytes returns the length of the beginning that the prefixes give to all restored keys.
+func (r *Restore) sharedBytes() int {
+	return len(r.cfg.Into) + max(len(r.cfg.BackupPrefix)-len(r.cfg.Prefix), 0)
 }

@@ -1,305 +1,269 @@
 package liverestore
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/ringkv/ringkv/internal/test/seed"
 )
+
+// restoreCase has its keys in the notation of parse.
+type restoreCase struct {
+	name, live, source string
+	cfg                Config
+	added              string // what the cluster gains
+	replaced           string // what it gains too if keys are replaced
+	missing            string // the journals that are named, and then each group with the number of its keys that are left out
+}
+
+func missingOf(res *Result) string {
+	missing := slices.Sorted(slices.Values(res.Journals))
+	if len(res.Groups) > 0 {
+		missing = append(missing, strings.TrimPrefix(fmt.Sprint(res.Groups), "map"))
+	}
+	return strings.Join(missing, " ")
+}
+
+// check restores with and without replacing keys, and with the source in both directions. A second restore must add nothing.
+func (tc restoreCase) check(t *testing.T) {
+	for way := range 4 {
+		c, source, want := newFakeCluster(tc.live), parse(tc.source), tc.live+" "+tc.added
+		if c.overwrite = way&1 != 0; c.overwrite {
+			want += " " + tc.replaced
+		}
+		if way&2 != 0 {
+			slices.Reverse(source)
+		}
+		for round := range 2 {
+			res, err := c.restore(t, tc.cfg, source)
+			if got := missingOf(&res); err != nil || got != tc.missing || (res.Err() == nil) != (got == "") {
+				t.Errorf("way %d, round %d: %q is missing, want %q: %v, %v", way, round, got, tc.missing, res.Err(), err)
+			}
+			if added := len(parse(tc.added)) * (1 - round); !c.overwrite && res.Keys != uint64(added) {
+				t.Errorf("way %d, round %d: %d keys were written, want %d", way, round, res.Keys, added)
+			}
+			c.want(t, want)
+		}
+	}
+}
+
+func TestJournals(t *testing.T) {
+	const source, old = "{j}=3:x {j}#1=a {j}#2=b {j}#3=c", "{j}=3 {j}#2=b {j}#3=c"
+	for _, tc := range []restoreCase{
+		{name: "absent", source: source + " k=v", added: source + " k=v"},
+		{name: "absent, and without entries", source: "{j}=3:x", added: "{j}=3:x"},
+		{name: "equal", live: source, source: source},
+		{name: "trimmed and longer", live: "{j}=4:x {j}#3=c {j}#4=d", source: source, added: "{j}#1=a {j}#2=b"},
+		{name: "another id", live: "{j}=3:y {j}#3=c", source: source + " k=v", added: "k=v", missing: "{j}"},
+		{name: "a lower counter", live: "{j}=2:x {j}#2=b", source: source, missing: "{j}"},
+		{name: "a differing entry", live: "{j}=3:x {j}#3=z", source: source, missing: "{j}"},
+		{name: "a document in its place", live: "{j}=text", source: source, missing: "{j}"},
+		{name: "only its counter is lost", live: "{j}#3=c", source: source, added: "{j}=3:x {j}#1=a {j}#2=b"},
+		{name: "a later entry without a counter", live: "{j}#4=d", source: source, missing: "{j}"},
+		{name: "an export during appends", source: "{j}=1:x {j}#1=a {j}#2=b", added: "{j}=2:x {j}#1=a {j}#2=b"},
+		{name: "a marked value that is no number", source: "{j}=text:x", missing: "{j}"},
+		{name: "a key with the form of an entry", source: "{j}#5=1:x {j}#5#1=a", added: "{j}#5=1:x {j}#5#1=a"},
+		{name: "other keys below it", live: "{j}/1700000000000000000=t {j}/01=u", source: source, added: source},
+
+		{name: "of 0.9.0, absent", source: old, added: "{j}=3:0 {j}#2=b {j}#3=c"},
+		{name: "of 0.9.0, adopted since", live: "{j}=4:0 {j}#4=d", source: old, added: "{j}#2=b {j}#3=c"},
+		{name: "of 0.9.0 on both sides", live: "{j}=4", source: old, added: "{j}#2=b {j}#3=c"},
+		{name: "of 0.9.0, begun again", live: "{j}=4:y {j}#4=d", source: old, missing: "{j}"},
+		{name: "of 0.9.0, with an expired last entry", source: "{j}=3 {j}#3=c!", added: "{j}=3:0"},
+		{name: "of 0.9.0, with a differing expired entry", live: "{j}=3 {j}#3=z", source: "{j}=3 {j}#3=c!", missing: "{j}"},
+		{name: "of 0.9.0, without entries", live: "{j}=4 {j}#4=d", source: "{j}=3"},
+		{name: "a balance", live: "{j}=4", source: "{j}=3", replaced: "{j}=3"},
+		{name: "a number without its last entry", source: "{j}=3 {j}#1=a {j}#2=b!", added: "{j}=3 {j}#1=a"},
+
+		{name: "entries alone, of no journal", live: "{j}#1=z", source: "{j}#1=a {j}#2=b", added: "{j}#2=b", replaced: "{j}#1=a"},
+		{name: "entries alone, of a journal", live: "{j}=2:x {j}#1=z", source: "{j}#1=a {j}#2=b", missing: "{j}"},
+		{name: "entries alone, which the journal lacks", live: "{j}=2:x", source: "{j}#2=b", missing: "{j}"},
+		{name: "entries alone, all equal", live: source, source: "{j}#2=b"},
+	} {
+		t.Run(tc.name, tc.check)
+	}
+}
 
 const (
-	abc = "{j}=3 {j}#1=a {j}#2=b {j}#3=c"
-	// id has the form of an entry, but is a time in nanoseconds or the like.
-	id = "#1700000000000000000"
+	group    = `at/group/journals={"id":"g","journals":"../l/","effects":["../sum/"],"state":"active"} at/group/ended={0} `
+	oldGroup = "at/group/journals=../l/ "
+	ledger   = "l/{7}=2:x l/{7}#1=a l/{7}#2=b "
+	early    = "at/{7}=1@x sum/{7}=10 l/{7}=1:x l/{7}#1=a "
+	late     = "at/{7}=2@x sum/{7}=30 " + ledger
 )
 
-// large is abc with a first entry that fills a chunk.
-var large = strings.Replace(abc, "=a", "="+strings.Repeat("a", chunkBytes), 1)
+func TestGroups(t *testing.T) {
+	ignore, effects := Config{IgnoreGroups: true}, Config{Effects: []string{"x/", "su"}}
+	for _, tc := range []restoreCase{
+		{name: "nothing has changed", live: group + late, source: group + late + "at/live/workers/w=1 at/problems/{7}=p"},
+		{name: "the group has gone on", live: group + late, source: group + early + "k=v", added: "k=v", missing: "[at/:2]"},
+		{name: "deleted effects", live: group + "at/{7}=2@x " + ledger, source: group + late, missing: "[at/:1]"},
+		{name: "a deleted journal", live: group + "sum/{7}=30", source: group + late, missing: "[at/:4]"},
+		{name: "a source without the group", live: group, source: ledger + "l/{8}=5 l/{9}#1=a", missing: "[at/:5]"},
+		{name: "deleted entries", live: group + "l/{7}=2:x", source: ledger, added: "l/{7}#1=a l/{7}#2=b"},
+		{name: "a journal among the effects", live: group, source: "sum/{o}=1:x sum/{o}#1=a", missing: "[at/:2]"},
+		{name: "a journal that no group consumes", live: group, source: "l/{7}/refunds=1:x at/more/k=v", added: "l/{7}/refunds=1:x at/more/k=v"},
+		{name: "ignored", cfg: ignore, live: group, source: group + late, added: "sum/{7}=30 " + ledger, missing: "[at/:1]"},
+		{name: "ignored, with unknown effects", cfg: ignore, live: oldGroup, source: "k=v", added: "k=v"},
+		{name: "named effects", cfg: effects, live: oldGroup, source: "at/{7}=1.311 sum/{7}=10 k=v", added: "k=v", missing: "[at/:2]"},
+		{name: "named effects beside declared ones", cfg: effects, live: group, source: "x/1=v sum/1=v", added: "x/1=v", missing: "[at/:1]"},
+		{name: "an import beside unknown effects", cfg: Config{Import: true}, live: oldGroup, source: "k=v", added: "k=v"},
 
-// rule is one case of a restore.
-type rule struct {
-	source, cluster string
-	want            string
-	overwritten     string // with Overwrite; default: want
-	restarted       string
-}
-
-var rules = map[string]rule{
-	"a deleted journal": {source: abc + " other=x", want: abc + " other=x"},
-	"several chunks":    {source: large, want: large},
-	"a longer journal":  {source: abc, cluster: "{j}=4 {j}#3=c {j}#4=d", want: "{j}=4 {j}#1=a {j}#2=b {j}#3=c {j}#4=d"},
-	"a shorter journal": {source: abc, cluster: "{j}=2 {j}#2=b", want: abc},
-	"a counter of 0":    {source: abc, cluster: "{j}=0", want: abc},
-	"trimmed since":     {source: abc, cluster: "{j}=9", want: "{j}=9 {j}#1=a {j}#2=b {j}#3=c"},
-	"trimmed before":    {source: "{j}=3", cluster: "{j}=5 {j}#5=e", want: "{j}=5 {j}#5=e"},
-	"a deleted counter": {source: abc, cluster: "{j}#4=d {j}#5=e {j}#7=g", want: "{j}=7 {j}#1=a {j}#2=b {j}#3=c {j}#4=d {j}#5=e {j}#7=g"},
-	"a counter behind the cluster's entries": {
-		source: "{j}=1 {j}#1=a", cluster: "{j}=1 {j}#1=a {j}#2=b {j}#3=c", want: abc,
-	},
-	"a counter behind the source's entries": {source: "{j}=1 {j}#1=a {j}#2=b {j}#3=c", want: abc},
-	"a source without the counter":          {source: "{j}#1=a {j}#2=b {j}#3=c", cluster: "{j}=1 {j}#1=a", want: abc},
-	"a document in the source":              {source: "{j}=text", cluster: abc, want: abc},
-
-	"started again, and shorter": {
-		source: abc + " other=x", cluster: "{j}=1 {j}#1=x", restarted: "{j}",
-		want: "{j}=1 {j}#1=x other=x", overwritten: abc + " other=x",
-	},
-	"started again, and longer": {
-		source: abc, cluster: "{j}=4 {j}#3=x {j}#4=y", restarted: "{j}",
-		want: "{j}=4 {j}#3=x {j}#4=y", overwritten: "{j}=4 {j}#1=a {j}#2=b {j}#3=c {j}#4=y",
-	},
-	"started again below a trimmed source": {
-		source: "{j}=31 {j}#31=a", cluster: "{j}=1 {j}#1=x", restarted: "{j}",
-		want: "{j}=1 {j}#1=x", overwritten: "{j}=31 {j}#1=x {j}#31=a",
-	},
-	"started again below a source without entries": {
-		source: "{j}=31", cluster: "{j}=1 {j}#1=x", restarted: "{j}", want: "{j}=1 {j}#1=x", overwritten: "{j}=31 {j}#1=x",
-	},
-	"started again, and trimmed": {source: abc, cluster: "{j}=2", restarted: "{j}", want: "{j}=2", overwritten: abc},
-	"started again below its own entries": {
-		source: "{j}=1 {j}#1=a", cluster: "{j}=2 {j}#2=x {j}#6=f", restarted: "{j}",
-		want: "{j}=2 {j}#2=x {j}#6=f", overwritten: "{j}=6 {j}#1=a {j}#2=x {j}#6=f",
-	},
-
-	"no tag":    {source: "j=1 j#1=a", cluster: "j=2 j#1=x", want: "j=2 j#1=x", overwritten: "j=1 j#1=a"},
-	"a balance": {source: "{b}=5", cluster: "{b}=9", want: "{b}=9", overwritten: "{b}=5"},
-	"times below a number": {
-		source: "{s}=5 {s}" + id + "=a", cluster: "{s}=9 {s}" + id + "=x",
-		want: "{s}=9 {s}" + id + "=x", overwritten: "{s}=5 {s}" + id + "=a",
-	},
-	"higher numbers below a number": {
-		source: "{s}=5 {s}#10=a {s}#11=7", cluster: "{s}=9 {s}#10=x", want: "{s}=9 {s}#10=x {s}#11=7", overwritten: "{s}=5 {s}#10=a {s}#11=7",
-	},
-	"numbers below a document": {source: "{s}=d {s}#1=a", cluster: "{s}#1=x", want: "{s}=d {s}#1=x", overwritten: "{s}=d {s}#1=a"},
-	"other keys below a journal": {
-		source: abc + " {j}" + id + "=t {j}#0=z {j}/1=o", cluster: "{j}" + id + "=u {j}#0=y",
-		want: abc + " {j}" + id + "=u {j}#0=y {j}/1=o", overwritten: abc + " {j}" + id + "=t {j}#0=z {j}/1=o",
-	},
-	"the highest number": {
-		source: "{j}=9223372036854775807 {j}#9223372036854775807=a", cluster: "{j}#9223372036854775807=a",
-		want: "{j}=9223372036854775807 {j}#9223372036854775807=a",
-	},
-
-	"a journal within a restarted one": {
-		source: abc + " {j}/01=1 {j}/01#1=n", cluster: "{j}=1 {j}#1=x", restarted: "{j}",
-		want: "{j}=1 {j}#1=x {j}/01=1 {j}/01#1=n", overwritten: abc + " {j}/01=1 {j}/01#1=n",
-	},
-	"a restarted journal within another": {
-		source: abc + " {j}/01=1 {j}/01#1=n", cluster: "{j}/01=2 {j}/01#1=x {j}/01#2=y", restarted: "{j}/01",
-		want: abc + " {j}/01=2 {j}/01#1=x {j}/01#2=y", overwritten: abc + " {j}/01=2 {j}/01#1=n {j}/01#2=y",
-	},
-	"a journal whose key ends with 19 digits": {
-		source: "{o}" + id + "=1 {o}" + id + "#1=a", cluster: "{o}" + id + "=2 {o}" + id + "#2=b",
-		want: "{o}" + id + "=2 {o}" + id + "#1=a {o}" + id + "#2=b",
-	},
-	"such a journal, deleted": {source: abc + " {j}" + id + "=1 {j}" + id + "#1=a", want: abc + " {j}" + id + "=1 {j}" + id + "#1=a"},
-}
-
-func eachRule(t *testing.T, test func(t *testing.T, r rule, overwrite bool)) {
-	for name, r := range rules {
-		t.Run(name, func(t *testing.T) { test(t, r, false) })
-		t.Run(name+", overwrite", func(t *testing.T) {
-			r.want = cmp.Or(r.overwritten, r.want)
-			test(t, r, true)
-		})
-	}
-}
-
-func TestRules(t *testing.T) {
-	eachRule(t, func(t *testing.T, r rule, overwrite bool) {
-		c, source := newFakeCluster(r.cluster), parse(r.source)
-		before := maps.Clone(c.items)
-		seed.Rand(t).Shuffle(len(source), func(i, j int) { source[i], source[j] = source[j], source[i] })
-		res, names, err := c.restore(t, Config{}, overwrite, source)
-		if err != nil || names != r.restarted || res.Keys != uint64(len(c.written)) || res.CounterOmitted {
-			t.Errorf("%+v for %d writes, restarted %q, want %q: %v", res, len(c.written), names, r.restarted, err)
-		}
-		c.want(t, r.want)
-		for i, key := range c.written {
-			journal, number := splitEntry(key)
-			if number == 0 || journal == "{s}" || key == parse("{j}" + id)[0].Key {
-				continue
-			}
-			if slices.Contains(c.written[i:], journal) {
-				t.Errorf("%s was written before its counter", key)
-			}
-			if old, existed := before[key]; existed && slices.Equal(old.Value, c.items[key].Value) {
-				t.Errorf("the equal entry %s has a new version", key)
-			}
-		}
-	})
-}
-
-// A restore that is cut before any of its writes must end as one that was not, and one of both runs must name the journals.
-func TestInterruptedAndRepeated(t *testing.T) {
-	eachRule(t, func(t *testing.T, r rule, overwrite bool) {
-		for writes := 0; ; writes++ {
-			c := newFakeCluster(r.cluster)
-			c.beforeWrite = func(string) error {
-				if len(c.commits) == writes {
-					return errCut
-				}
-				return nil
-			}
-			_, first, cut := c.restore(t, Config{}, overwrite, parse(r.source))
-			c.beforeWrite = nil
-			_, second, err := c.restore(t, Config{}, overwrite, parse(r.source))
-			if err != nil || cut != nil && !errors.Is(cut, errCut) || cmp.Or(second, first) != r.restarted {
-				t.Errorf("after %d writes: restarted %q, then %q, want %q: %v, then %v", writes, first, second, r.restarted, cut, err)
-			}
-			if c.want(t, r.want); cut == nil {
-				return
-			}
-		}
-	})
-}
-
-func TestAppendsDuringTheRestore(t *testing.T) {
-	second := entryKey("{j}", 2)
-	for name, tc := range map[string]struct {
-		rule
-		before string // the key before whose write a client acts, once
-		reset  bool   // it deletes the journal before it appends
-	}{
-		"before the counter": {before: "{j}", rule: rule{source: abc, restarted: "{j}", want: "{j}=1 {j}#1=x", overwritten: abc}},
-		"before a lower counter": {before: "{j}", rule: rule{
-			source: abc, cluster: "{j}=1 {j}#1=a", restarted: "{j}", want: "{j}=2 {j}#1=a {j}#2=x", overwritten: abc,
-		}},
-		"before a counter without entries": {before: "{j}", rule: rule{
-			source: "{j}=3", restarted: "{j}", want: "{j}=1 {j}#1=x", overwritten: "{j}=3 {j}#1=x",
-		}},
-		"after the counter": {before: second, rule: rule{source: large, want: "{j}=4" + large[len("{j}=3"):] + " {j}#4=x"}},
-		"after another delete": {before: second, reset: true, rule: rule{
-			source: large, restarted: "{j}", want: "{j}=1 {j}#1=x {j}#2=b {j}#3=c",
-		}},
-		"after a delete, and before the first entries": {before: entryKey("{j}", 1), reset: true, rule: rule{
-			source: abc, cluster: "{j}=3", restarted: "{j}", want: "{j}=1 {j}#1=x {j}#2=b {j}#3=c",
-		}},
+		{name: "only the source has it", source: group + late + "at/live/workers/w=1", added: "sum/{7}=30 " + ledger, missing: "[at/:3]"},
+		{name: "only a source of 0.9.0 has it", source: oldGroup + "at/{7}=1.311 at/problems/{7}=p", missing: "[at/:2]"},
+		{name: "a position without its definition", source: "at/{7}=1@x", missing: "[at/:1]"},
+		{name: "a copy", cfg: Config{Prefix: "shop/"}, source: group + late, added: "sum/{7}=30 " + ledger},
+		{name: "a copy onto the group", cfg: Config{Prefix: "shop/"}, live: group, source: "sum/{7}=30", missing: "[at/:1]"},
+		{name: "a key with that name by chance", source: "my/group/journals=3 my/k=v", added: "my/group/journals=3 my/k=v"},
 	} {
-		for overwrite, want := range map[bool]string{false: tc.want, true: cmp.Or(tc.overwritten, tc.want)} {
-			t.Run(fmt.Sprint(name, ", overwrite ", overwrite), func(t *testing.T) {
-				c := newFakeCluster(tc.cluster)
-				c.beforeWrite = func(key string) error {
-					if key == tc.before {
-						if c.beforeWrite = nil; tc.reset {
-							clear(c.items)
-						}
-						c.appendTo("{j}", "x")
-					}
-					return nil
-				}
-				if _, names, err := c.restore(t, Config{}, overwrite, parse(tc.source)); err != nil || names != tc.restarted {
-					t.Errorf("restarted %q, want %q: %v", names, tc.restarted, err)
-				}
-				c.want(t, want)
-			})
-		}
+		t.Run(tc.name, tc.check)
 	}
 }
 
-// J7. The test lists how many keys each transaction writes.
-func TestCounterCommitsWithItsFirstEntries(t *testing.T) {
-	long := "{j}=300"
-	for n := 11; n <= 300; n++ {
-		long += fmt.Sprintf(" {j}#%d=a", n)
-	}
-	for name, tc := range map[string]struct {
-		source, cluster string
-		want            []int
-	}{
-		"a short journal":      {source: abc, want: []int{4}},
-		"a lower counter":      {source: abc, cluster: "{j}=1 {j}#1=a", want: []int{3}},
-		"a counter that stays": {source: abc, cluster: "{j}=3", want: []int{3}},
-		"a large entry":        {source: large, want: []int{2, 2}},
-		"a long journal":       {source: long, want: []int{1 + chunkKeys, chunkKeys, 290 - 2*chunkKeys}},
-	} {
-		c, source := newFakeCluster(tc.cluster), parse(tc.source)
-		_, _, err := c.restore(t, Config{}, false, source)
-		if err != nil || !slices.Equal(c.commits, tc.want) || !slices.IsSorted(c.written) {
-			t.Errorf("%s: transactions of %v keys, want %v; written %q: %v", name, c.commits, tc.want, c.written, err)
-		}
-		c.want(t, tc.source)
-	}
-}
-
-// An append comes before the write of every key, so no condition on the version of the counter ever holds.
-func TestOverwriteRaisesABusyCounter(t *testing.T) {
-	c := newFakeCluster("{j}=1 {j}#1=x")
-	c.beforeWrite = func(string) error {
-		c.appendTo("{j}", "x")
-		return nil
-	}
-	if _, names, err := c.restore(t, Config{}, true, parse("{j}=100 {j}#100=a")); err != nil || names != "{j}" {
-		t.Errorf("restarted %q: %v", names, err)
-	}
-	c.want(t, "{j}=101 {j}#1=x {j}#2=x {j}#3=x {j}#4=x {j}#100=a {j}#101=x")
-}
-
-func TestValueThatIsNoCounter(t *testing.T) {
-	c := newFakeCluster("{j}=text")
-	if _, names, err := c.restore(t, Config{}, false, parse(abc)); err != nil || names != "{j}" {
-		t.Errorf("restarted %q: %v", names, err)
-	}
-	c.want(t, "{j}=text")
-	if _, names, err := c.restore(t, Config{}, true, parse(abc)); err != nil || names != "" {
-		t.Errorf("with Overwrite: restarted %q: %v", names, err)
-	}
-	c.want(t, abc)
-}
-
-func TestPrefixOmitsTheCounter(t *testing.T) {
-	const entries = "{j}#1=a {j}#2=b"
+func TestUnknownEffects(t *testing.T) {
+	const undeclared = `at/group/journals={"id":"g","journals":"../l/","state":"active"}`
 	for _, tc := range []struct {
-		cfg                   Config
-		source, cluster, want string
-		noted                 bool
+		name, live, source string
+		cfg                Config
+		refused            bool
 	}{
-		{Config{Prefix: "{j}/", Into: "{j}/"}, entries, "{j}=1 {j}#1=x", "{j}=1 {j}#1=x {j}#2=b", true},
-		{Config{Prefix: "old/{j}/000", Into: "{j}/000"}, entries, "", entries, true},
-		{Config{BackupPrefix: "{j}/"}, entries, "", entries, true},
-		{Config{Prefix: "old/{j}", Into: "{j}"}, abc, "", abc, false},
-		{Config{Prefix: "{j}/", Into: "{j}/"}, "{j}" + id + "=t", "", "{j}" + id + "=t", false},
+		{"a group of 0.9.0", oldGroup, "k=v", Config{}, true},
+		{"a group without Effects", undeclared, "k=v", Config{}, true},
+		{"a group that writes nothing", strings.Replace(group, `"../sum/"`, "", 1), "k=v", Config{}, false},
+		{"an empty prefix in its place", oldGroup, "sum/1=v", Config{Prefix: "sum/", Into: "sum/"}, true},
+		{"into an empty prefix", oldGroup + "newer=1", "new/k=v", Config{Into: "new/"}, false},
+		{"into a prefix with keys", oldGroup + "new/a=1", "new/k=v", Config{Into: "new/"}, true},
+		{"an export of the group", oldGroup, oldGroup + "k=v", Config{Import: true}, true},
 	} {
-		c := newFakeCluster(tc.cluster)
-		if res, names, err := c.restore(t, tc.cfg, false, parse(tc.source)); err != nil || names != "" || res.CounterOmitted != tc.noted {
-			t.Errorf("%+v: %+v, restarted %q: %v", tc.cfg, res, names, err)
-		}
-		c.want(t, tc.want)
-	}
-}
-
-func TestTTLsAndContentTypes(t *testing.T) {
-	source := parse(abc + " {new}=1 {new}#1=a")
-	for i := range source {
-		source[i].TTL, source[i].ContentType = time.Hour, "text/plain"
-	}
-	c := newFakeCluster("{j}=1 {j}#1=a")
-	res, _, err := c.restore(t, Config{}, true, source)
-	if err != nil || res.Entries != 3 || res.Keys != 5 || res.Skipped != 1 {
-		t.Errorf("%+v: %v", res, err)
-	}
-	for key, it := range c.items {
-		existed := key == "{j}" || key == entryKey("{j}", 1)
-		if (it.TTL == 0) != existed || (it.ContentType == "") != existed {
-			t.Errorf("%s has the TTL %v and the type %q", key, it.TTL, it.ContentType)
+		c := newFakeCluster(tc.live)
+		res, err := c.restore(t, tc.cfg, parse(tc.source))
+		_, refused := errors.AsType[*UnknownEffectsError](err)
+		if written := len(c.items) > len(parse(tc.live)); refused != tc.refused || written == refused {
+			t.Errorf("%s: %+v, %v", tc.name, res, err)
 		}
 	}
 }
 
-func TestExpiredEntriesShowAJournal(t *testing.T) {
-	source := parse(abc + " {other}#1=x {other}#2=7")
-	for i := range source[1:] {
-		source[1+i].TTL = time.Millisecond
+func TestValueInThePlaceOfACounter(t *testing.T) {
+	for _, live := range []string{"{j}=4:x", "{j}=4 {j}#4=d"} {
+		c := newFakeCluster(live)
+		c.overwrite = true
+		source := map[bool]string{true: "{j}=text", false: "{j}=9"}[strings.Contains(live, ":")]
+		if res, err := c.restore(t, Config{}, parse(source)); err != nil || missingOf(&res) != "{j}" {
+			t.Errorf("%s over %s: %+v, %v", source, live, res, err)
+		}
+		c.want(t, live)
 	}
-	c := newFakeCluster("{j}=9")
-	if res, names, err := c.restore(t, Config{}, true, source); err != nil || names != "" || res.Keys != 0 {
-		t.Errorf("%+v, restarted %q: %v", res, names, err)
+}
+
+func TestCreatedCounterHasNoTTL(t *testing.T) {
+	c, source := newFakeCluster(""), parse("{j}=1 {j}#1=a")
+	source[0].TTL, source[1].TTL = time.Hour, time.Hour
+	if _, err := c.restore(t, Config{}, source); err != nil || c.items["{j}"].TTL != 0 || c.items[entryKey("{j}", 1)].TTL != time.Hour {
+		t.Errorf("%+v: %v", c.items, err)
 	}
-	c.want(t, "{j}=9")
+}
+
+func longJournal(entries int) string {
+	text := fmt.Sprintf("{j}=%d:x", entries)
+	for n := 1; n <= entries; n++ {
+		text += fmt.Sprintf(" {j}#%d=v%[1]d", n)
+	}
+	return text
+}
+
+func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
+	text := longJournal(2*chunkKeys+1) + " k=v {b}#1=a {old}=1 {old}#1=a"
+	for cutAt := 1; ; cutAt++ {
+		c, writes := newFakeCluster(""), 0
+		c.beforeWrite = func() error {
+			if writes++; writes >= cutAt {
+				return errCut
+			}
+			return nil
+		}
+		first, err := c.restore(t, Config{}, parse(text))
+		if !errors.Is(err, errCut) {
+			if err != nil || cutAt != 7 {
+				t.Errorf("the restore has ended after %d writes: %v", writes, err)
+			}
+			return
+		}
+		c.beforeWrite = nil
+		second, err := c.restore(t, Config{}, parse(text))
+		if err != nil || second.Err() != nil || second.Skipped != first.Keys || int(first.Keys+second.Keys) != len(c.items) {
+			t.Errorf("cut at write %d: %+v, and then %+v: %v", cutAt, first, second, err)
+		}
+		c.want(t, text+" {old}=1:0")
+	}
+}
+
+// Whichever write comes next, the journal is deleted before it, and an append begins another one.
+func TestJournalBeginsAgainDuringTheRestore(t *testing.T) {
+	const other = "{j}=999:y {j}#999=z"
+	for at := 1; at <= 2; at++ {
+		c, writes := newFakeCluster(""), 0
+		c.beforeWrite = func() error {
+			if writes++; writes == at {
+				clear(c.items)
+				c.set(parse(other)...)
+			}
+			return nil
+		}
+		if res, err := c.restore(t, Config{}, parse(longJournal(chunkKeys+1))); err != nil || missingOf(&res) != "{j}" {
+			t.Errorf("before write %d: %+v, %v", at, res, err)
+		}
+		c.want(t, other)
+	}
+}
+
+func TestImportReadsNoOrdinaryKey(t *testing.T) {
+	c := newFakeCluster(group + "acct/{1}=4")
+	c.overwrite = true
+	if _, err := c.restore(t, Config{Import: true}, parse("acct/{1}=5 acct/{2}=6 doc/{1}=text k=v")); err != nil || c.reads > 0 {
+		t.Errorf("%d reads: %v", c.reads, err)
+	}
+}
+
+func TestUnreadableKeysAreNotRead(t *testing.T) {
+	c := newFakeCluster(group + "sum/1=v")
+	res, err := c.restore(t, Config{Unreadable: func(string) bool { return true }}, parse("sum/1=v {t}#1=a"))
+	if err != nil || c.reads > 0 || res.Keys != 1 || missingOf(&res) != "[at/:1]" {
+		t.Errorf("%d reads, %+v: %v", c.reads, res, err)
+	}
+}
+
+// The rows fill several runs of the sorter.
+func TestLastRowOfAKeyWins(t *testing.T) {
+	var rows []Item
+	for i := range 5 * runBytes / (64 << 10) {
+		rows = append(rows, Item{Key: entryKey("{t}", int64(1+i%3)), Value: fmt.Appendf(nil, "%065536d", i)})
+	}
+	c := newFakeCluster("")
+	c.overwrite = true
+	if _, err := c.restore(t, Config{Import: true}, rows); err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range rows[len(rows)-3:] {
+		if got := c.items[row.Key].Value; !slices.Equal(got, row.Value) {
+			t.Errorf("%s has the value of row %s", row.Key, strings.TrimLeft(string(got), "0"))
+		}
+	}
+}
+
+func TestOmittedCounterIsNoted(t *testing.T) {
+	for _, tc := range []struct {
+		cfg  Config
+		want bool
+	}{
+		{Config{Prefix: "{j}", Into: "{j}"}, false},
+		{Config{Prefix: "{j}/", Into: "{j}/"}, true},
+		{Config{BackupPrefix: "{j}/"}, true},
+	} {
+		if res, err := newFakeCluster("").restore(t, tc.cfg, parse("{j}#1=a")); err != nil || res.CounterOmitted != tc.want {
+			t.Errorf("%+v: %+v, %v", tc.cfg, res, err)
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"iter"
 	"strings"
 	"time"
 
@@ -15,10 +16,10 @@ import (
 // ioBytes is the size of the buffer of a temporary file.
 const ioBytes = 64 << 10
 
-// record is an item as a part of a group.
+// record is an item as a part of a family.
 type record struct {
 	Item
-	number int64 // as an entry; 0 if the item is the key of its group
+	number int64 // as an entry; 0 if the item is the key of its family
 }
 
 func (r *record) journal() string {
@@ -28,7 +29,7 @@ func (r *record) journal() string {
 	return r.Key[:len(r.Key)-suffixBytes]
 }
 
-// compareRecords puts the records of a group together, whatever other keys lie between them.
+// compareRecords puts the records of a family together, whatever other keys lie between them.
 func compareRecords(a, b *record) int {
 	return cmp.Or(strings.Compare(a.journal(), b.journal()), cmp.Compare(a.number, b.number))
 }
@@ -75,4 +76,15 @@ func (r *recordReader) next() (rec record, err error) {
 		return rec, fmt.Errorf("%w: %w", ErrTempFile, d.Err)
 	}
 	return rec, nil
+}
+
+// eachRecord yields the records of a section.
+func eachRecord(section *io.SectionReader) iter.Seq2[record, error] {
+	return func(yield func(record, error) bool) {
+		for in := newRecordReader(section); !in.done(); {
+			if rec, err := in.next(); !yield(rec, err) || err != nil {
+				return
+			}
+		}
+	}
 }

@@ -9,11 +9,9 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 
-	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
@@ -40,14 +38,13 @@ func (c *emptyCluster) Get(context.Context, string) (Item, error) {
 	return Item{}, nil
 }
 
-func (*emptyCluster) List(_ context.Context, _, _, _ string) ([]Item, string, error) {
+func (*emptyCluster) List(context.Context, string, string) ([]Item, string, error) {
 	return nil, "", nil
 }
 
-func (*emptyCluster) Names(context.Context, string, int) ([]string, error) { return nil, nil }
-
-func (c *emptyCluster) Swap(_ context.Context, it Item, _ uint64, entries ...Item) (bool, error) {
-	_, previous := splitEntry(it.Key)
+func (c *emptyCluster) Extend(_ context.Context, _ Item, entries []Item) (bool, error) {
+	_, previous := splitEntry(entries[0].Key)
+	previous--
 	for _, e := range entries {
 		previous++
 		if _, n := splitEntry(e.Key); n != previous || string(e.Value) != e.Key {
@@ -58,7 +55,7 @@ func (c *emptyCluster) Swap(_ context.Context, it Item, _ uint64, entries ...Ite
 	return true, nil
 }
 
-func (*emptyCluster) Create(_ context.Context, items iter.Seq2[Item, error]) (Counts, error) {
+func (*emptyCluster) Write(_ context.Context, items iter.Seq2[Item, error], _ func(string)) (Counts, error) {
 	for it, err := range items {
 		return Counts{}, errors.Join(err, fmt.Errorf("%s is written as an ordinary key", it.Key))
 	}
@@ -97,7 +94,7 @@ func TestAMillionEntriesAndJournals(t *testing.T) {
 func testMemory(t *testing.T, n int) {
 	for _, size := range []struct{ journals, entries int }{{1, n}, {n, 1}} {
 		c, dir := &emptyCluster{}, t.TempDir()
-		res, err := Run(t.Context(), Config{Cluster: c, Workers: 64, TempDir: dir}, c.manyJournals(size.journals, size.entries))
+		res, err := run(t, Config{Cluster: c, TempDir: dir}, c.manyJournals(size.journals, size.entries))
 		if err != nil || res.Entries != uint64(n) || res.Keys != uint64(n+size.journals) {
 			t.Errorf("%+v: %+v, %v", size, res, err)
 		}
@@ -110,26 +107,6 @@ func testMemory(t *testing.T, n int) {
 	}
 }
 
-// The prefix omits the positions of all journals.
-func TestMemoryOfTheCheckIsBounded(t *testing.T) {
-	tier.Long(t)
-	const journals = 200_000
-	c := &emptyCluster{}
-	backup := func(yield func(Item, error) bool) {
-		c.manyJournals(journals, 1)(yield)
-		for j := range journals {
-			yield(Item{Key: fmt.Sprintf("at/{%d}", j), Value: []byte("1.311")}, nil)
-			c.sample()
-		}
-		yield(Item{Key: "at/" + keyformat.GroupJournals, Value: []byte("../shop/")}, nil)
-	}
-	err := Check(t.Context(), Config{Cluster: c, Workers: 64, TempDir: t.TempDir(), Prefix: "shop/", Into: "shop/"}, backup)
-	t.Logf("at most %d MiB", c.peak>>20)
-	if c.peak > 24<<20 || !IsRefusal(err) || !strings.Contains(err.Error(), "in 200000 journals") {
-		t.Errorf("%d MiB were in use: %v", c.peak>>20, err)
-	}
-}
-
 func TestNoSpaceForSorting(t *testing.T) {
 	full := errors.New("the disk is full")
 	for want, cfg := range map[error]Config{
@@ -137,8 +114,8 @@ func TestNoSpaceForSorting(t *testing.T) {
 		ErrTempFile: {TempDir: filepath.Join(t.TempDir(), "absent")},
 	} {
 		c := &emptyCluster{}
-		cfg.Cluster, cfg.Workers = c, 1
-		if res, err := Run(t.Context(), cfg, c.manyJournals(1, 20_000)); !errors.Is(err, want) || res.Keys > 0 {
+		cfg.Cluster = c
+		if res, err := run(t, cfg, c.manyJournals(1, 20_000)); !errors.Is(err, want) || res.Keys > 0 {
 			t.Errorf("%+v, %v; want %v", res, err, want)
 		}
 	}

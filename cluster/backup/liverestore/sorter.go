@@ -1,10 +1,10 @@
 package liverestore
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"slices"
-	"sync"
 )
 
 const (
@@ -14,9 +14,8 @@ const (
 )
 
 // sorter is an external merge sort. A backup has its keys in no order, and neither a journal nor the list of all journals need fit into
-// memory.
+// memory. Records with the same key keep their order, because a file for an import may repeat a key.
 type sorter struct {
-	mu      sync.Mutex // serializes add, including its writes: the callers must wait for the disk
 	pending []*record
 	bytes   int // of pending
 	data    *spill
@@ -25,10 +24,7 @@ type sorter struct {
 
 func newSorter(cfg *Config) *sorter { return &sorter{data: &spill{cfg: cfg}} }
 
-// add may be called concurrently.
 func (s *sorter) add(r record) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.pending = append(s.pending, &r)
 	s.bytes += len(r.Key) + len(r.ContentType) + len(r.Value) + recordBytes
 	if s.bytes < runBytes {
@@ -41,7 +37,7 @@ func (s *sorter) writeRun() error {
 	if len(s.pending) == 0 {
 		return nil
 	}
-	slices.SortFunc(s.pending, compareRecords)
+	slices.SortStableFunc(s.pending, compareRecords)
 	start := s.data.size()
 	for _, r := range s.pending {
 		if err := s.data.append(r); err != nil {
@@ -53,18 +49,13 @@ func (s *sorter) writeRun() error {
 	return s.data.flush()
 }
 
-// finish returns all records in order, nil if there are none. The caller must close them.
-func (s *sorter) finish(ctx context.Context) (*spill, error) {
+// finish returns all records in order. They are valid until close.
+func (s *sorter) finish(ctx context.Context) (*io.SectionReader, error) {
 	err := s.writeRun()
 	for err == nil && len(s.runs) > 1 {
 		err = s.mergeRuns(ctx)
 	}
-	if err != nil || len(s.runs) == 0 {
-		return nil, err
-	}
-	sorted := s.data
-	s.data = &spill{}
-	return sorted, nil
+	return s.data.section(0), err
 }
 
 // mergeRuns replaces the runs by fewer ones in a new file.
@@ -86,6 +77,11 @@ func (s *sorter) mergeRuns(ctx context.Context) error {
 type head struct {
 	record
 	rest *recordReader
+	run  int
+}
+
+func compareHeads(a, b *head) int {
+	return cmp.Or(compareRecords(&a.record, &b.record), cmp.Compare(a.run, b.run))
 }
 
 func merge(ctx context.Context, runs []*io.SectionReader, out *spill) error {
@@ -97,12 +93,12 @@ func merge(ctx context.Context, runs []*io.SectionReader, out *spill) error {
 		if h.record, err = h.rest.next(); err != nil {
 			return err
 		}
-		i, _ := slices.BinarySearchFunc(heads, h, func(a, b *head) int { return compareRecords(&a.record, &b.record) })
+		i, _ := slices.BinarySearchFunc(heads, h, compareHeads)
 		heads = slices.Insert(heads, i, h)
 		return ctx.Err()
 	}
-	for _, run := range runs {
-		if err := advance(&head{rest: newRecordReader(run)}); err != nil {
+	for i, run := range runs {
+		if err := advance(&head{rest: newRecordReader(run), run: i}); err != nil {
 			return err
 		}
 	}

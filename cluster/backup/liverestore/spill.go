@@ -61,6 +61,19 @@ func (s *spill) write() (err error) {
 	return nil
 }
 
+// items yields the items of all records.
+func (s *spill) items(yield func(Item, error) bool) {
+	if err := s.flush(); err != nil {
+		yield(Item{}, err)
+		return
+	}
+	for rec, err := range eachRecord(s.section(0)) {
+		if !yield(rec.Item, err) {
+			return
+		}
+	}
+}
+
 // ReadAt implements io.ReaderAt.
 func (s *spill) ReadAt(p []byte, offset int64) (int, error) {
 	if s.file == nil {

@@ -13,7 +13,9 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/liverestore"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/clientrestore"
 	"github.com/ringkv/ringkv/cmd/ringkv/importfile"
 	"github.com/ringkv/ringkv/cmd/ringkv/redissource"
 )
@@ -29,6 +31,7 @@ type importFlags struct {
 	skipBad                bool
 	partial                bool
 	dryRun                 bool
+	groupFlags
 }
 
 const importLong = `Import the keys and values of a file, or with - of standard input. The command
@@ -67,6 +70,11 @@ hashes, sets and sorted sets, with their databases and TTLs. /N after the port
 selects one database. The password is read from REDISCLI_AUTH. All keys are
 checked and copied to TMPDIR first. To import a dump.rdb, load it into a
 redis-server.
+
+` + groupRulesHelp + `
+
+If the file contains a group of the cluster that has not declared its effects,
+the command writes nothing. Name them with --effects.
 
 The import is not atomic. If it fails midway, you can safely run it again. If a
 key occurs more than once, its last row wins, or with --if-absent its first.`
@@ -112,6 +120,7 @@ func (a *app) importCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "skip and report rows that cannot be imported")
 	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or values, one node of a Redis Cluster, or a Redis that clients write to")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file or the Redis server")
+	f.addFlags(cmd)
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	return cmd
 }
@@ -172,30 +181,70 @@ func (f *importFlags) comparesVersions() bool { return !f.overwrite && !f.ifAbse
 
 // writeImport writes the items of a file that has been checked.
 func (a *app) writeImport(ctx context.Context, c *client.Client, f *importFlags, items iter.Seq2[client.Item, error], found fileCheck) error {
-	if err := a.checkRights(ctx, c, f, items); err != nil {
-		return err
-	}
 	p := a.NewKeyProgress("imported")
 	defer p.End()
-	result, err := c.Import(ctx, items, client.ImportOptions{
+	var changed, shown int
+	restore, err := a.newImport(ctx, c, f, &found.survey, items, client.ImportOptions{
 		IfAbsent:    f.ifAbsent,
 		IfUnchanged: f.comparesVersions(),
-		Progress:    func(r client.ImportResult) { p.Set(int64(r.Written+r.Existed+r.Changed+r.Equal), int64(found.keys)) },
+		Progress: func(r client.ImportResult) {
+			shown = max(shown, r.Written+r.Existed+r.Changed+r.Equal) // keys that looked like those of journals are written in a second go
+			p.Set(int64(shown), int64(found.keys))
+		},
 		OnChanged: func(key string) {
 			p.End()
+			changed++
 			a.Warn(fmt.Sprintf("the key %q was not imported, because it has another version and value", key))
 		},
 	})
-	p.End()
 	if err != nil {
-		return found.interrupted(result, err)
-	}
-	if err := a.printImported(f, "imported", result, found); err != nil || result.Changed == 0 {
 		return err
 	}
-	const text = "%w: the import has left %s with another version and value than in the file, so that no newer write is undone: " +
-		"export such keys again and repeat your change, or replace them with --overwrite"
-	return fmt.Errorf(text, client.ErrConditionFailed, cli.Counted(result.Changed, "key"))
+	done, err := restore.Run(ctx, items)
+	if p.End(); err != nil {
+		return found.interrupted(&done, err)
+	}
+	return a.endImport(f, &done, changed, found)
+}
+
+// newImport checks that the items can be imported, and writes nothing.
+func (a *app) newImport(
+	ctx context.Context, c *client.Client, f *importFlags, survey *liverestore.Survey, items iter.Seq2[client.Item, error],
+	write client.ImportOptions,
+) (*clientrestore.Restore, error) {
+	token, err := a.limitedToken(ctx, c)
+	if err == nil {
+		err = f.checkRights(ctx, token, items)
+	}
+	if err != nil {
+		return nil, err
+	}
+	cfg := f.config(survey)
+	cfg.Import, cfg.Into = true, f.prefix
+	return clientrestore.New(ctx, c, token, cfg, write)
+}
+
+// endImport prints the result of an import that has run to its end, and returns what it has left out. So many keys have changed since
+// the export.
+func (a *app) endImport(f *importFlags, done *liverestore.Result, changed int, found fileCheck) error {
+	result := client.ImportResult{Written: int(done.Keys), Changed: changed, Equal: int(done.Skipped)}
+	if f.ifAbsent {
+		result.Existed, result.Equal = result.Equal, 0
+	}
+	if err := a.printImported(f, "imported", result, found); err != nil {
+		return err
+	}
+	report := &restoreReport{stderr: a.Stderr}
+	report.addResult(done)
+	for _, note := range report.lines {
+		_, _ = fmt.Fprintf(a.Stderr, "ringkv: %s\n", note)
+	}
+	if changed > 0 {
+		const text = "%w: the import has left %s with another version and value than in the file, so that no newer write is undone: " +
+			"export such keys again and repeat your change, or replace them with --overwrite"
+		report.missing = errors.Join(fmt.Errorf(text, client.ErrConditionFailed, cli.Counted(changed, "key")), report.missing)
+	}
+	return report.exit()
 }
 
 // fileCheck is what the first reading of a file or a server has found.
@@ -208,15 +257,16 @@ type fileCheck struct {
 	expired   int    // of the keys, before they could be written
 	versioned bool   // some row has a version
 	counter   keyCounter
+	survey    liverestore.Survey
 }
 
 // interrupted returns the error of an import that has failed while it wrote.
-func (found *fileCheck) interrupted(done client.ImportResult, err error) error {
+func (found *fileCheck) interrupted(done *liverestore.Result, err error) error {
 	unit := "keys"
 	if found.repeated > 0 || found.uncounted {
 		unit = "rows"
 	}
-	return fmt.Errorf("%d of %d %s were imported; run the import again, which is safe: %w", done.Written, found.keys, unit, err)
+	return fmt.Errorf("%d of %d %s were imported; run the import again, which is safe: %w", done.Keys, found.keys, unit, err)
 }
 
 // maxBadRows is how many bad rows are printed if they stop the import.
@@ -245,6 +295,7 @@ func (a *app) checkImport(ctx context.Context, f *importFlags, file io.Reader) (
 			found.keys++
 			found.versioned = found.versioned || row.Item.Version != 0
 			found.counter.add(row.Item.Key)
+			found.survey.Add(new(clientrestore.ItemOf(&row.Item)))
 			p.Set(int64(found.keys), 0)
 			continue
 		} else if found.bad++; found.bad <= maxBadRows || f.skipBad {
@@ -313,7 +364,7 @@ func (a *app) printImported(f *importFlags, verb string, r client.ImportResult, 
 	unit := " keys"
 	if f.ifAbsent && !f.dryRun {
 		r.Existed = max(r.Existed-found.repeated, 0) // a key may have expired between two of its rows
-	} else if r.Written -= found.repeated; found.uncounted {
+	} else if r.Written = max(r.Written-found.repeated, 0); found.uncounted {
 		unit = " rows"
 	}
 	parts := []string{verb + " " + strconv.Itoa(r.Written) + unit}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/liverestore"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/redissource"
 )
@@ -57,24 +58,22 @@ func (a *app) copyRedis(ctx context.Context, f *importFlags, server *redissource
 	if err != nil {
 		return err
 	}
-	if err := a.checkRights(ctx, c, f, newRedisRecords(file, found.keys).all); err != nil {
+	restore, err := a.newImport(ctx, c, f, &found.survey, newRedisRecords(file, found.keys).all, client.ImportOptions{IfAbsent: f.ifAbsent})
+	if err != nil {
 		return err
 	}
 	records := newRedisRecords(file, found.keys)
 	p := a.NewKeyProgress("imported")
-	var all client.ImportResult
+	var all liverestore.Result
 	for err == nil && records.left > 0 {
-		var round client.ImportResult
-		round, err = c.Import(ctx, records.round, client.ImportOptions{IfAbsent: f.ifAbsent})
-		all.Written += round.Written
-		all.Existed += round.Existed
+		all, err = restore.Run(ctx, records.round)
 		p.Set(int64(found.keys-records.left), int64(found.keys))
 	}
 	if p.End(); err != nil {
-		return found.interrupted(all, err)
+		return found.interrupted(&all, err)
 	}
 	found.expired = records.expired
-	return a.printImported(f, "imported", all, found)
+	return a.endImport(f, &all, 0, found)
 }
 
 // checkRedis copies the records of all keys to out. It prints the keys that are refused, which are an error without --skip-bad.

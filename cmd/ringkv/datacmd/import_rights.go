@@ -14,17 +14,20 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/backup/liverestore"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
+	"github.com/ringkv/ringkv/cmd/ringkv/clientrestore"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // checkRights returns an error unless the token may import all items. Nodes see one batch at a time, so they would refuse midway.
-// It reads the items only for a token with limited rights.
-func (a *app) checkRights(ctx context.Context, c *client.Client, f *importFlags, items iter.Seq2[client.Item, error]) error {
-	token, err := a.limitedToken(ctx, c)
+// It reads the items only for a token with limited rights, and not for nil.
+func (f *importFlags) checkRights(ctx context.Context, token *api.Token, items iter.Seq2[client.Item, error]) error {
 	if token == nil {
-		return err
+		return nil
 	}
 	return checkItems(ctx, token, items, func(it *client.Item) (key, remedy string) {
 		switch {
+		case keyformat.IsCounter(it.ContentType):
+			return it.Key, "it is the counter of a journal; use a token that may also read it"
 		case f.ifAbsent:
 			return it.Key, "use another token, or leave out --if-absent"
 		case f.comparesVersions() && it.Version != 0:
@@ -34,25 +37,21 @@ func (a *app) checkRights(ctx context.Context, c *client.Client, f *importFlags,
 	})
 }
 
-// checkRestoreRights is checkRights for a restore that writes the keys itself. readBackup must call its argument with the backup, and is
-// not called if the token covers the whole prefix. It sets m.unreadable.
-func (a *app) checkRestoreRights(ctx context.Context, c *client.Client, m *move, readBackup func(func(io.Reader) error) error) error {
-	if !m.writesItems() {
+// readFirst surveys the source of a restore that writes the keys itself, and is checkRights for it. readBackup must call its argument with
+// the backup.
+func (m move) readFirst(ctx context.Context, readBackup func(func(io.Reader) error) error) error {
+	if m.own == nil {
 		return nil
 	}
-	into := cmp.Or(m.into, m.prefix)
-	token, err := a.limitedToken(ctx, c)
-	if token == nil || covers(token.Read, into) && covers(token.Write, into) {
-		return err
-	}
-	m.unreadable = func(key string) bool { return !covers(token.Read, key) }
+	token := cmp.Or(m.token, &api.Token{Read: []string{""}, Write: []string{""}})
 	return readBackup(func(backup io.Reader) error {
 		return checkItems(ctx, token, m.items(backup), func(it *client.Item) (key, remedy string) {
-			key = liverestore.KeyToRead(it.Key, it.Value, into)
+			m.survey.Add(new(clientrestore.ItemOf(it)))
+			key = liverestore.KeyToRead(it.Key, it.Value, cmp.Or(m.into, m.prefix))
 			if key == "" && !m.overwrite {
 				return it.Key, "use a token that covers all keys"
 			}
-			return key, "it may be the counter of a journal, which a restore must not lower; use a token that may also read it"
+			return key, "it may be the counter of a journal, which a restore must not change; use a token that may also read it"
 		})
 	})
 }

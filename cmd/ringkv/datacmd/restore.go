@@ -41,20 +41,10 @@ that is in use. Existing keys are not changed, unless you add --overwrite.
 --into replaces --prefix by another prefix. This kind of restore is not atomic.
 It creates and drops no index.
 
-It never lowers the counter of a journal, and leaves equal entries as they are.
-If a journal has started again since the backup, the command names it, and exits
-with 4. It restores nothing of that journal, unless you add --overwrite.
+` + groupRulesHelp + `
 
-It restores journals after all other keys, so positions and effects come first.
---overwrite deletes no key and is not atomic, so a consumer group whose
-positions or effects it replaces needs a rollback. That can lose the effects of
-all entries that were trimmed or deleted since the restore point, and what other
-clients have written to the same keys. If you accept that, stop the workers,
-take a new backup, and delete the group's positions and effects first.
-
-If it can see that a consumer group would repeat effects, it writes nothing, and
-says what to do instead. For example, the prefix may cover deleted journals but
-omit their positions. --allow-repeats restores anyway.
+If a group has not declared its effects, the command writes nothing. Name them
+with --effects, or restore --into an empty prefix.
 
 --database N does the same for the keys of one Redis database, for example to
 undo a FLUSHDB. Database 0 contains all keys that are in no other database.
@@ -67,6 +57,9 @@ expired since then are skipped. With --keep-ttl, or with another prefix in
 cluster gets no access token whose revocation the archive contains.
 
 ` + targetHelp
+
+var errNoGroups = errors.New("--effects and --ignore-groups need --prefix, --into, --database or --all-keys: " +
+	"an empty cluster has no consumer groups")
 
 func (a *app) restoreCommand() *cobra.Command {
 	var (
@@ -105,11 +98,8 @@ func (a *app) restoreCommand() *cobra.Command {
 			if move.overwrite && !move.isPartial() {
 				return cli.UsageError(cmd, errors.New("--overwrite needs --prefix, --into, --database or --all-keys: without them, a restore needs an empty cluster"))
 			}
-			if move.allowRepeats && !move.isPartial() {
-				return cli.UsageError(cmd, errors.New("--allow-repeats needs --prefix, --into, --database or --all-keys: an empty cluster has no consumer groups"))
-			}
-			if move.overwrite {
-				a.Warn(overwriteWarning) // before the source is verified, which leaves time for Ctrl-C
+			if (move.ignoreGroups || move.effects != nil) && !move.isPartial() {
+				return cli.UsageError(cmd, errNoGroups)
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 				switch {
@@ -124,8 +114,8 @@ func (a *app) restoreCommand() *cobra.Command {
 	})
 	cmd.Flags().StringVar(&move.prefix, "prefix", "", "add only the keys with this prefix to the existing data")
 	cmd.Flags().StringVar(&move.into, "into", "", "prefix that replaces --prefix (default: the same)")
-	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into, --database or --all-keys, also replace keys that exist; consumer groups need a rollback first, which can lose effects (see above)")
-	cmd.Flags().BoolVar(&move.allowRepeats, "allow-repeats", false, "restore even if a consumer group would repeat effects")
+	cmd.Flags().BoolVar(&move.overwrite, "overwrite", false, "with --prefix, --into, --database or --all-keys, also replace keys that exist")
+	move.addFlags(cmd)
 	cmd.Flags().IntVar(&database, "database", 0, "add only the keys of this Redis database, 0 to 15, to the existing data")
 	cmd.Flags().BoolVar(&move.allKeys, "all-keys", false, "add the keys of all Redis databases to the existing data")
 	cmd.Flags().BoolVar(&move.keepTTL, "keep-ttl", false, "use the TTLs of the backup or restore point, even for keys that have expired since")
@@ -173,10 +163,13 @@ type move struct {
 	database0    bool // only keys of Redis database 0, which no prefix selects
 	overwrite    bool
 	keepTTL      bool
-	allowRepeats bool // the flag is set, or the command has checked the consumer groups
+	groupFlags
 
-	backupPrefix string                // with which the backup was taken
-	unreadable   func(key string) bool // reports the keys that the token may not read; may be nil
+	backupPrefix string // with which the backup was taken
+	// own writes the keys, unless a node does. It and the next two fields are set by prepare.
+	own    *clientrestore.Restore
+	survey *liverestore.Survey
+	token  *api.Token // nil if the command may do everything
 }
 
 // selectDatabase limits m to a Redis database. Its prefixes become prefixes within that database.
@@ -200,8 +193,8 @@ func (m move) selects(key []byte) bool { return !m.database0 || keyformat.RedisD
 
 func (m move) isPartial() bool { return m.prefix != "" || m.into != "" || m.allKeys || m.database0 }
 
-// writesItems reports whether the command writes the keys itself. A node's import replaces no key, and selects only by a prefix.
-func (m move) writesItems() bool {
+// exceedsNode reports whether the flags ask for more than a node's import can do. That replaces no key, and selects only by a prefix.
+func (m move) exceedsNode() bool {
 	return m.overwrite || m.database0 || m.allKeys && m.into == ""
 }
 
@@ -211,16 +204,59 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 	if err != nil {
 		return err
 	}
-	defer func() { _ = in.Close() }()
-	if file, ok := in.(*os.File); ok && cli.IsRegular(file) {
+	defer func(opened io.Closer) { _ = opened.Close() }(in)
+	file, isFile := in.(*os.File)
+	if isFile = isFile && cli.IsRegular(file); isFile {
 		err = a.verifyFirst(name, file, &m)
-	} else if m.writesItems() {
+	} else if m.exceedsNode() {
 		err = &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
+	}
+	if err == nil {
+		err = a.prepare(ctx, c, &m)
 	}
 	if err != nil {
 		return err
 	}
+	if m.own != nil && !isFile { // the command reads the backup more than once
+		var remove func()
+		if file, remove, err = createSpool(); err != nil {
+			return err
+		}
+		defer remove()
+		if length, err = io.Copy(spoolWriter{file}, in); err != nil {
+			return err
+		}
+		in = io.NopCloser(io.NewSectionReader(file, 0, length))
+		if err := a.verifyFirst(name, io.NewSectionReader(file, 0, length), &m); err != nil {
+			return err
+		}
+	}
+	err = m.readFirst(ctx, func(check func(io.Reader) error) error {
+		return check(m.age(io.NewSectionReader(file, 0, math.MaxInt64)))
+	})
+	if err != nil {
+		return err
+	}
 	return a.restoreVerified(ctx, c, in, length, m)
+}
+
+// prepare refuses a restore into a live cluster that has a group with unknown effects, and decides who writes the keys. Below the feature
+// level of protected keys the command does, because the node may be of a release with other rules.
+func (a *app) prepare(ctx context.Context, c *client.Client, m *move) (err error) {
+	if !m.isPartial() {
+		return nil
+	}
+	if m.token, err = a.limitedToken(ctx, c); err != nil {
+		return err
+	}
+	m.survey = &liverestore.Survey{}
+	cfg := m.config(m.survey)
+	cfg.Prefix, cfg.Into, cfg.BackupPrefix, cfg.ReadNumbers = m.prefix, cmp.Or(m.into, m.prefix), m.backupPrefix, m.overwrite
+	own, err := clientrestore.New(ctx, c, m.token, cfg, client.ImportOptions{IfAbsent: !m.overwrite})
+	if err == nil && (m.exceedsNode() || !own.Protects) {
+		m.own = own
+	}
+	return err
 }
 
 // verifyFirst reads a backup to its end, and rewinds it.
@@ -236,22 +272,9 @@ func (a *app) verifyFirst(name string, backup io.ReadSeeker, m *move) error {
 
 // restoreVerified restores a backup that the command has verified, or that a node verifies.
 func (a *app) restoreVerified(ctx context.Context, c *client.Client, in io.Reader, length int64, m move) error {
-	if file, ok := in.(*os.File); ok { // the command writes the keys itself only from a file
-		readFile := func(check func(io.Reader) error) error {
-			return check(m.age(io.NewSectionReader(file, 0, math.MaxInt64)))
-		}
-		if err := a.checkRestoreRights(ctx, c, &m, readFile); err != nil {
-			return err
-		}
-		if m.writesItems() { // otherwise the node checks the same file
-			if err := m.checkGroups(ctx, c, readFile); err != nil {
-				return err
-			}
-		}
-	}
 	p := a.NewProgress("restored")
 	p.Total = length
-	report := &restoreReport{stderr: a.Stderr, overwrite: m.overwrite}
+	report := &restoreReport{stderr: a.Stderr}
 	err := m.send(ctx, c, io.TeeReader(in, p), report)
 	if p.End(); err != nil {
 		return err
@@ -269,16 +292,14 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	if err := m.askFirst(ctx, c); err != nil {
 		return m.adviseMoment(err, f.at, moment)
 	}
+	if err := a.prepare(ctx, c, &m); err != nil {
+		return m.adviseMoment(err, f.at, moment)
+	}
 	if err := a.checkMoment(ctx, moment, a.Stdout); err != nil {
 		return fmt.Errorf("%w\nNothing was restored", err)
 	}
 	moment.Select(m.selects)
-	readMoment := func(check func(io.Reader) error) error { return m.checkMerged(ctx, moment, m.prefix, check) }
-	if err := a.checkRestoreRights(ctx, c, &m, readMoment); err != nil {
-		return m.adviseMoment(err, f.at, moment)
-	}
-	readAll := func(check func(io.Reader) error) error { return m.checkMerged(ctx, moment, "", check) }
-	if err := m.checkGroups(ctx, c, readAll); err != nil { // a node gets only the keys with the prefix, so it cannot see the other positions
+	if err := m.readFirst(ctx, func(check func(io.Reader) error) error { return m.checkMerged(ctx, moment, check) }); err != nil {
 		return m.adviseMoment(err, f.at, moment)
 	}
 	var written archive.Contents
@@ -292,7 +313,7 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 		merged <- err
 		w.CloseWithError(err)
 	}()
-	report := &restoreReport{stderr: a.Stderr, overwrite: m.overwrite}
+	report := &restoreReport{stderr: a.Stderr}
 	err = m.send(ctx, c, backup, report)
 	stop()
 	_ = backup.Close()
@@ -309,15 +330,15 @@ func (a *app) restoreArchive(cmd *cobra.Command, c *client.Client, name string, 
 	return m.adviseMoment(err, f.at, moment)
 }
 
-// checkMerged calls check with a backup of the keys of a moment that have a prefix.
-func (m move) checkMerged(ctx context.Context, moment *archive.Moment, prefix string, check func(backup io.Reader) error) error {
+// checkMerged calls check with a backup of the keys of a moment that have the prefix.
+func (m move) checkMerged(ctx context.Context, moment *archive.Moment, check func(backup io.Reader) error) error {
 	backup, w := io.Pipe()
 	checked := make(chan error, 1)
 	go func() {
 		checked <- check(m.age(backup))
 		_ = backup.Close() // ends the merge
 	}()
-	_, err := moment.Write(ctx, w, prefix, nil)
+	_, err := moment.Write(ctx, w, m.prefix, nil)
 	w.CloseWithError(err)
 	return <-checked
 }
@@ -381,7 +402,7 @@ func (move) restoreWhole(ctx context.Context, c *client.Client, backup io.Reader
 // restorePart adds the selected keys of a backup to a live cluster. indexes are those of the backup.
 func (m move) restorePart(ctx context.Context, c *client.Client, backup io.Reader, indexes []fieldindex.Definition, report *restoreReport) error {
 	write := m.importItems
-	if m.writesItems() {
+	if m.own != nil {
 		write = m.writeItems
 	}
 	if err := write(ctx, c, backup, report); err != nil || len(indexes) == 0 {
@@ -396,63 +417,29 @@ func (m move) restorePart(ctx context.Context, c *client.Client, backup io.Reade
 
 // importItems has a node write the selected keys.
 func (m move) importItems(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
-	done, err := c.ImportBackupWith(ctx, backup, client.ImportBackupOptions{Prefix: m.prefix, Into: m.into, AllowRepeats: m.allowRepeats})
+	options := client.ImportBackupOptions{Prefix: m.prefix, Into: m.into, Effects: m.effects, IgnoreGroups: m.ignoreGroups}
+	done, err := c.ImportBackupWith(ctx, backup, options)
+	if incomplete, ok := errors.AsType[*api.IncompleteError](err); ok {
+		report.missing, err = incomplete, nil
+	}
 	report.addf("restored %s; %d existed and were left as they are", contents(done.Keys, done.Bytes), done.Skipped)
-	report.addJournals(done.Journals)
+	report.add(done)
 	return err
 }
 
-// checkGroups returns an error if a restore into a live cluster would make a consumer group repeat effects. readBackup must call its
-// argument with all keys of the backup, and return its result.
-func (m *move) checkGroups(ctx context.Context, c *client.Client, readBackup func(func(io.Reader) error) error) error {
-	if !m.isPartial() || m.allowRepeats {
-		return nil
-	}
-	whole := move{database0: m.database0}
-	err := clientrestore.Check(ctx, c, func(yield func(client.Item, error) bool) {
-		_ = readBackup(func(backup io.Reader) error { // the items include any error of reading
-			whole.items(backup)(yield)
-			return nil
-		})
-	}, m.options())
-	switch {
-	case errors.Is(err, api.ErrForbidden):
-		return fmt.Errorf("nothing was restored: %w\nUse a token that may read the group's positions and journals. %s", err, liverestore.Override)
-	case err != nil && !liverestore.IsRefusal(err):
-		return fmt.Errorf("%w\nNothing was restored", adviseTempDir(err))
-	}
-	m.allowRepeats = true
-	return err
-}
-
-func (m move) options() clientrestore.Options {
-	return clientrestore.Options{
-		Prefix: m.prefix, Into: cmp.Or(m.into, m.prefix), BackupPrefix: m.backupPrefix, Overwrite: m.overwrite, Unreadable: m.unreadable,
-	}
-}
-
-func adviseTempDir(err error) error {
-	if errors.Is(err, liverestore.ErrTempFile) {
-		return fmt.Errorf("%w; set TMPDIR to a directory with enough space", err)
-	}
-	return err
-}
-
-func (m move) writeItems(ctx context.Context, c *client.Client, backup io.Reader, report *restoreReport) error {
-	options := m.options()
-	options.Restarted = report.name
-	done, err := clientrestore.Run(ctx, c, m.items(backup), options)
+func (m move) writeItems(ctx context.Context, _ *client.Client, backup io.Reader, report *restoreReport) error {
+	done, err := m.own.Run(ctx, m.items(backup))
 	switch {
 	case err != nil:
-		return report.interrupted(fmt.Errorf("%d keys were restored; run the command again, which is safe: %w", done.Keys, adviseTempDir(err)))
+		return fmt.Errorf("%d keys were restored; run the command again, which is safe: %w", done.Keys, err)
 	case !m.overwrite:
 		report.addf("restored %d keys; %d existed and were left as they are", done.Keys, done.Skipped)
 	case done.Skipped > 0:
-		report.addf("restored %d keys; those that existed were replaced, except %d counters and equal entries of journals", done.Keys, done.Skipped)
+		report.addf("restored %d keys; those that existed were replaced, except %d keys of journals and groups", done.Keys, done.Skipped)
 	default:
 		report.addf("restored %d keys; those that existed were replaced", done.Keys)
 	}
-	report.addJournals(&api.RestoredJournals{Entries: done.Entries, CounterOmitted: done.CounterOmitted})
+	report.addResult(&done)
 	return nil
 }
 

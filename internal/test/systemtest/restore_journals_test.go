@@ -2,18 +2,15 @@ package systemtest
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -49,6 +46,15 @@ func (s *statements) pay(key string, first, last int, options ...client.AppendOp
 func (s *statements) trim(key string, below int64) {
 	s.Helper()
 	s.must(s.c.Transact(s.Context(), client.NewTxn().DeleteRange(client.Range{Prefix: key + "/", End: client.EntryKey(key, below)})))
+}
+
+// wipe deletes the keys with a prefix, and ends its journals.
+func (s *statements) wipe(prefix string) {
+	s.Helper()
+	for it, err := range s.c.List(s.Context(), client.ListOptions{Prefix: prefix, KeysOnly: true}) {
+		s.must(nil, err)
+		s.must(s.c.Transact(s.Context(), client.NewTxn(client.Managed()).Delete(it.Key)))
+	}
 }
 
 // archive writes an archive with one full backup, and returns its stopped archiver.
@@ -100,9 +106,9 @@ func (s *statements) restoreDeletedStatements() {
 	s.pay(idle, 1, 2)
 	s.run("backup FILE", 0)
 	for _, restore := range []string{"restore FILE --prefix shop/", "restore - --prefix shop/", "restore FILE --all-keys", "restore FILE --database 0"} {
-		s.must(s.c.DeletePrefix(s.Context(), "shop/"))
+		s.wipe("shop/")
 		s.pay(busy, 11, 13)
-		if out := s.run(restore, 4, "restored 3 keys", busy, "--into", "--after 0", "2 entries", "N.0"); strings.Contains(out, idle) {
+		if out := s.run(restore, 4, "restored 3 keys", busy, "--into", "2 entries", "N.0"); strings.Contains(out, idle) {
 			s.Errorf("%s names a journal that has not started again:\n%s", restore, out)
 		}
 		s.pay(busy, 14, 14)
@@ -116,12 +122,11 @@ func (s *statements) restoreDeletedStatements() {
 	s.run("restore FILE --prefix "+busy+"/ --into part/{7}/", 0, "restored 10 keys", "omits the counter")
 
 	consumer := s.want(busy, start, "11 12 13 14")
-	s.run("restore FILE --prefix shop/ --overwrite", 4, busy, "two histories")
+	s.run("restore FILE --prefix shop/ --overwrite", 4, busy, "restored 0 keys", "except 3 keys of journals")
 	s.pay(busy, 15, 15)
-	s.want(busy, start, "1 2 3 4 5 6 7 8 9 10 15")
+	s.want(busy, consumer, "15")
+	s.want(busy, start, "11 12 13 14 15")
 	s.want(idle, start, "1 2 3")
-	s.run("tail "+busy+" --after "+consumer.String(), 4)
-	s.run("restore FILE --prefix shop/ --overwrite", 0, "restored 0 keys", "except 14 counters and equal entries")
 }
 
 func TestRestoreNamesJournalsThatStartedAgain(t *testing.T) {
@@ -137,7 +142,7 @@ func TestRestoreNamesJournalsThatStartedAgain(t *testing.T) {
 		keys = append(keys, fmt.Sprintf("many/{%d}", i))
 	}
 	for round := range 2 {
-		s.must(c.DeletePrefix(t.Context(), "many/"))
+		s.wipe("many/")
 		for _, key := range keys {
 			s.pay(key, round, round)
 		}
@@ -148,58 +153,12 @@ func TestRestoreNamesJournalsThatStartedAgain(t *testing.T) {
 	backup, err := os.ReadFile(s.file)
 	s.must(nil, err)
 	done, err := c.ImportBackup(t.Context(), bytes.NewReader(backup), "many/", "")
-	if j := done.Journals; err != nil || j == nil || j.RestartedCount != 31 || len(j.Restarted) != 30 || string(bytes.Join(j.RestartedB64, nil)) != binary {
+	if j := done.Journals; !errors.Is(err, client.ErrRestoreIncomplete) || j == nil || j.RestartedCount != 31 || len(j.Restarted) != 30 || string(bytes.Join(j.RestartedB64, nil)) != binary {
 		t.Errorf("%+v with %+v: %v", done, j, err)
 	}
 	keys[0] = `many/{\xff}`
 	s.run("restore FILE --prefix many/", 4, keys...)
 	s.run("restore FILE --prefix many/ --overwrite", 4, keys...)
-}
-
-// restoreJournalsLast checks the order of the writes in each way. The cluster must have one partition, so that versions show that order.
-func (s *statements) restoreJournalsLast() {
-	const accounts = 5
-	for i := range accounts {
-		tag := fmt.Sprintf("{%d}", i)
-		txn := client.NewTxn().Append("shop/ledger/"+tag, nil)
-		txn.Put("shop/points/"+tag, []byte("5"))
-		txn.Put("shop/points/at/"+tag, []byte("1.311"))
-		txn.Put(client.EntryKey("shop/points/of/"+tag, 1), []byte("5")) // no entry, because it has no counter
-		s.must(s.c.Transact(s.Context(), txn))
-	}
-	s.run("backup FILE", 0)
-	dir := s.TempDir()
-	s.archive(dir)
-	for _, source := range []string{"FILE", dir + " --at latest"} {
-		for _, flags := range []string{"--prefix shop/", "--prefix shop/ --into shop/old/", "--database 0", "--all-keys", "--all-keys --overwrite"} {
-			s.must(s.c.DeletePrefix(s.Context(), "shop/"))
-			out := s.run("restore "+source+" "+flags, 0, fmt.Sprintf("restored %d keys", 5*accounts))
-			warned := strings.HasPrefix(out, "ringkv: warning:") && strings.Contains(out, "rollback")
-			if warned != strings.HasSuffix(flags, "--overwrite") {
-				s.Errorf("%s %s: only --overwrite must begin with a warning about a rollback:\n%s", source, flags, out)
-			}
-			var journals, others []api.Version
-			for it, err := range s.c.List(s.Context(), client.ListOptions{Prefix: "shop/"}) {
-				s.must(nil, err)
-				if strings.Contains(it.Key, "/ledger/") {
-					journals = append(journals, it.Version)
-				} else {
-					others = append(others, it.Version)
-				}
-			}
-			if first, last := slices.Min(journals), slices.Max(others); first <= last {
-				s.Errorf("%s %s: a journal has the version %d, and another key %d", source, flags, first, last)
-			}
-		}
-	}
-}
-
-// A worker of a consumer group repeats effects if it finds a journal before its position, or before the effects.
-func TestRestoreWritesJournalsLast(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	f, c := fleet.StartCluster(t, 1, "--partitions", "1")
-	newStatements(t, f, c).restoreJournalsLast()
 }
 
 // A consumer has handled entry 6, and trimmed those before it. New entries must get numbers above its position.
@@ -220,13 +179,6 @@ func TestOverwriteKeepsTheCounterOfATrimmedJournal(t *testing.T) {
 	if entry, err := c.Get(t.Context(), client.EntryKey(key, 1)); err != nil || entry.TTL.Round(time.Hour) != time.Hour {
 		t.Errorf("a restored entry has the TTL %v: %v", entry.TTL, err)
 	}
-
-	s.must(c.Put(t.Context(), key, []byte("5")))
-	_, err := c.Transact(t.Context(), client.NewTxn().Append(key, nil))
-	advice := cmp.Or(err, errors.New("no error")).Error()
-	if warning := strings.Index(advice, "consumers skip entries below their positions"); warning < 0 || warning > strings.Index(advice, "set the counter") {
-		t.Errorf("an append behind the last entry: %v", err)
-	}
 }
 
 // A trimmed journal is deleted, and gets one append. No entry of it differs from the restore point's.
@@ -242,8 +194,8 @@ func TestRestorePointOfATrimmedJournal(t *testing.T) {
 	}
 	consumer := s.want(intact, client.JournalPosition{}, "4 5 6")
 	s.archive(dir)
-	s.must(c.DeletePrefix(t.Context(), busy))
-	s.must(c.DeletePrefix(t.Context(), idle))
+	s.wipe(busy)
+	s.wipe(idle)
 	s.pay(busy, 7, 7)
 
 	restore := "restore " + dir + " --at latest --prefix wallet/"
@@ -253,7 +205,7 @@ func TestRestorePointOfATrimmedJournal(t *testing.T) {
 	s.want(idle, client.JournalPosition{Number: 5}, "6 7")
 	s.run(restore+" --overwrite", 4, busy)
 	s.pay(busy, 8, 8)
-	s.want(busy, client.JournalPosition{Number: 3}, "4 5 6 8")
+	s.want(busy, client.JournalPosition{}, "7 8")
 	s.pay(intact, 7, 7)
 	s.want(intact, consumer, "7")
 }
@@ -269,18 +221,18 @@ func TestRestorePointWhoseEntriesHaveExpired(t *testing.T) {
 	s.pay(restarted, 1, 2, client.TTL(time.Hour))
 	backdate(s.archive(dir), 2*time.Hour)
 	s.pay(longer, 3, 3)
-	s.must(c.DeletePrefix(t.Context(), restarted))
+	s.wipe(restarted)
 	s.pay(restarted, 3, 3)
 	s.trim(longer, 4)
 	s.trim(restarted, 2)
 
 	restore := "restore " + dir + " --at latest --prefix events/"
 	s.run(restore, 4, restarted, "restored 0 keys", "skipped 4 keys")
-	s.run(restore+" --overwrite", 4, restarted, "restored 1 keys", "skipped 4 keys")
+	s.run(restore+" --overwrite", 4, restarted, "restored 0 keys", "skipped 4 keys")
 	s.pay(longer, 4, 4)
 	s.want(longer, client.JournalPosition{Number: 3}, "4")
 	s.pay(restarted, 4, 4)
-	s.want(restarted, client.JournalPosition{Number: 2}, "4")
+	s.want(restarted, client.JournalPosition{Number: 1}, "4")
 }
 
 // A whole restore uses the numbers of lost entries again. Their positions must differ, since receivers drop duplicates by them.
@@ -331,7 +283,7 @@ func TestRestoreWithATokenThatOnlyWrites(t *testing.T) {
 	writer := " --ca " + file("ca") + " --token-file " + file("token create writer --write shop/")
 	reader := " --ca " + file("ca") + " --token-file " + file("token create reader --write shop/ --read shop/journal/ --read shop/number/")
 	for _, restore := range []string{"restore FILE", "restore " + dir + " --at latest"} {
-		s.must(c.DeletePrefix(t.Context(), "shop/"))
+		s.wipe("shop/")
 		s.run(restore+" --overwrite --prefix shop/"+writer, 1, "nothing was written", `"read" for "shop/`)
 		s.run(restore+" --overwrite --prefix shop/number/"+writer, 1, "nothing was written", `"read" for "shop/number/{7}"`)
 		s.run(restore+" --overwrite --prefix shop/journal/"+writer, 1, "nothing was written", `"read" for "shop/journal/{7}"`)

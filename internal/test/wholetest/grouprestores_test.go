@@ -4,6 +4,7 @@ package wholetest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cluster/backup/liverestore"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/cmd/ringkv/clientrestore"
 )
@@ -55,8 +57,7 @@ func (s *ledgerShop) backup() []byte {
 
 func (s *ledgerShop) delete(prefixes ...string) {
 	for _, prefix := range prefixes {
-		_, err := s.c.DeletePrefix(s.within(time.Hour), prefix)
-		s.must(err)
+		s.wipePrefix(s.c, prefix)
 	}
 }
 
@@ -65,18 +66,43 @@ func (s *ledgerShop) restore(file []byte, prefix string) error {
 	return err
 }
 
-// restoreAsTheCommand checks and restores a prefix through the SDK.
-func restoreAsTheCommand(ctx context.Context, c *client.Client, file []byte, o clientrestore.Options) error {
-	whole := func(yield func(client.Item, error) bool) { archive.Items(bytes.NewReader(file), "", "")(yield) }
-	if err := clientrestore.Check(ctx, c, whole, o); err != nil {
-		return err
+// restoreOptions are flags of "ringkv restore". With Import they are those of "ringkv import", for an export with the same keys.
+type restoreOptions struct {
+	Prefix, Into                    string
+	Overwrite, IgnoreGroups, Import bool
+	Effects                         []string
+}
+
+// runRestore restores a prefix through the SDK.
+func runRestore(ctx context.Context, c *client.Client, file []byte, o restoreOptions) (liverestore.Result, error) {
+	into, survey := cmp.Or(o.Into, o.Prefix), &liverestore.Survey{}
+	for it, err := range archive.Items(bytes.NewReader(file), o.Prefix, into) {
+		if err != nil {
+			return liverestore.Result{}, err
+		}
+		survey.Add(new(clientrestore.ItemOf(&it)))
 	}
-	_, err := clientrestore.Run(ctx, c, archive.Items(bytes.NewReader(file), o.Prefix, o.Into), o)
+	restore, err := clientrestore.New(ctx, c, nil, liverestore.Config{
+		Source: survey, Prefix: o.Prefix, Into: into, Effects: o.Effects, IgnoreGroups: o.IgnoreGroups, Import: o.Import,
+		ReadNumbers: o.Overwrite && !o.Import,
+	}, client.ImportOptions{IfAbsent: !o.Overwrite})
+	if err != nil {
+		return liverestore.Result{}, err
+	}
+	return restore.Run(ctx, archive.Items(bytes.NewReader(file), o.Prefix, into))
+}
+
+// restoreAsTheCommand is runRestore with ErrRestoreIncomplete in the place of the exit code 4.
+func restoreAsTheCommand(ctx context.Context, c *client.Client, file []byte, o restoreOptions) error {
+	done, err := runRestore(ctx, c, file, o)
+	if missing := done.Err(); err == nil && missing != nil {
+		return fmt.Errorf("%w: %w", client.ErrRestoreIncomplete, missing)
+	}
 	return err
 }
 
 func (s *ledgerShop) restoreByTheCommand(file []byte, prefix string) error {
-	return restoreAsTheCommand(s.within(time.Hour), s.c, file, clientrestore.Options{Prefix: prefix, Into: prefix})
+	return restoreAsTheCommand(s.within(time.Hour), s.c, file, restoreOptions{Prefix: prefix})
 }
 
 // Keys that one transaction writes in a partition have the same version.

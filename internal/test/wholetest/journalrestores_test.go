@@ -22,7 +22,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/archive"
-	"github.com/ringkv/ringkv/cmd/ringkv/clientrestore"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
@@ -30,16 +29,8 @@ import (
 // journalState is what a backup or the cluster has of a journal.
 type journalState struct {
 	counter int64
+	mark    string // the counter's content type, "" if it is absent
 	entries map[int64]client.Item
-}
-
-// isJournal is the definition in the manual, for one side.
-func (s journalState) isJournal() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(s.entries)), func(n int64) bool { return n <= s.counter })
-}
-
-func (s journalState) highest() int64 {
-	return slices.Max(append(slices.Collect(maps.Keys(s.entries)), s.counter))
 }
 
 // journalHistory is one random case: journals under one prefix, their backups, and a consumer of each.
@@ -146,6 +137,7 @@ func stateOfJournal(key string, items func(func(client.Item, error) bool)) journ
 		}
 		if it.Key == key {
 			s.counter, _ = it.Int()
+			s.mark = it.ContentType
 		}
 		if n, _ := strconv.ParseInt(strings.TrimPrefix(it.Key, key+"/"), 10, 64); it.Key == client.EntryKey(key, n) {
 			s.entries[n] = it
@@ -195,9 +187,28 @@ func (h *journalHistory) remove(key string) {
 	}
 	prefix := []string{key, key, key + "/", h.prefix}[h.rng.IntN(4)]
 	h.step("delete %s", prefix)
-	_, err := h.c.DeletePrefix(h.within(patience), prefix)
-	h.must(err)
+	if strings.HasSuffix(prefix, "}/") {
+		prefix += "0000" // not the journal below it
+	}
+	h.wipePrefix(h.c, prefix)
 	h.replaceBlindConsumers()
+}
+
+// wipePrefix deletes all keys with a prefix, even protected ones.
+func (w *world) wipePrefix(c *client.Client, prefix string) {
+	var keys []string
+	for it, err := range c.List(w.within(time.Hour), client.ListOptions{Prefix: prefix, KeysOnly: true}) {
+		w.must(err)
+		keys = append(keys, it.Key)
+	}
+	for some := range slices.Chunk(keys, 200) {
+		txn := client.NewTxn(client.Managed())
+		for _, key := range some {
+			txn.Delete(key)
+		}
+		_, err := c.Transact(w.within(time.Minute), txn)
+		w.must(err)
+	}
 }
 
 // replaceBlindConsumers starts anew where the entry of a consumer is gone: nothing is promised to it.
@@ -286,69 +297,57 @@ func (h *journalHistory) restore() {
 	h.step("restore %s of backup %d %s: restarted %q", prefix, n, way, restarted)
 	for _, key := range h.keys {
 		source := stateOfJournal(key, archive.Items(bytes.NewReader(h.backups[n]), prefix, prefix))
-		if source.highest() == 0 || !source.isJournal() && !before[key].isJournal() {
-			continue
+		if source.counter > 0 {
+			h.checkRestored(key, source, before[key], slices.Contains(restarted, key))
 		}
-		h.checkRestored(key, source, before[key], slices.Contains(restarted, key), way == "overwriting")
 	}
 }
 
-func (h *journalHistory) send(file []byte, prefix, way string) (restarted []string) {
-	restarted, err := h.trySend(file, prefix, way)
-	h.must(err)
-	return restarted
-}
-
-func (h *journalHistory) trySend(file []byte, prefix, way string) (restarted []string, _ error) {
+// send restores a backup, and returns the journals that are named.
+func (h *journalHistory) send(file []byte, prefix, way string) []string {
 	ctx := h.within(patience)
-	if way == "by a node" {
-		done, err := h.c.ImportBackup(ctx, bytes.NewReader(file), prefix, "")
-		if done.Journals == nil {
-			return nil, err
-		}
-		return done.Journals.Restarted, err
+	if way != "by a node" {
+		done, err := runRestore(ctx, h.c, file, restoreOptions{Prefix: prefix, Overwrite: way == "overwriting"})
+		h.must(err)
+		return done.Journals
 	}
-	err := restoreAsTheCommand(ctx, h.c, file, clientrestore.Options{
-		Prefix: prefix, Into: prefix, Overwrite: way == "overwriting", Restarted: func(key string) { restarted = append(restarted, key) },
-	})
-	return restarted, err
+	done, err := h.c.ImportBackup(ctx, bytes.NewReader(file), prefix, "")
+	named := cmp.Or(done.Journals, &api.RestoredJournals{}).Restarted
+	if len(named) == 0 {
+		h.must(err)
+	} else if !errors.Is(err, client.ErrRestoreIncomplete) {
+		h.violated("a restore names %q, and returns %v", named, err)
+	}
+	return named
 }
 
-func (h *journalHistory) checkRestored(key string, source, before journalState, named, overwrite bool) {
-	fits := func(n int64) bool {
-		return len(source.entries[n].Value) > 0 && bytes.Equal(source.entries[n].Value, before.entries[n].Value)
+func (h *journalHistory) checkRestored(key string, source, before journalState, named bool) {
+	other := before.mark != "" && (before.mark != source.mark || before.counter < source.counter)
+	for n, it := range before.entries {
+		other = other || source.entries[n].Key != "" && !bytes.Equal(source.entries[n].Value, it.Value)
 	}
-	restarted := before.counter > 0 && before.counter < source.counter && !fits(before.counter)
-	for n := range before.entries {
-		restarted = restarted || source.entries[n].Key != "" && !fits(n)
+	if named != other {
+		h.violated("%s: named %t, another history %t", key, named, other)
 	}
-	if named != restarted {
-		h.violated("%s: named %t, started again %t", key, named, restarted)
-	}
-	after, want, counter := h.live(key), maps.Clone(before.entries), before.counter
-	if !restarted || overwrite {
-		counter = max(source.highest(), before.highest())
-		for n, it := range source.entries {
-			if !fits(n) {
-				want[n] = client.Item{Value: it.Value} // with any version
-			}
+	after, want := h.live(key), maps.Clone(before.entries)
+	for n, it := range source.entries {
+		if !other && want[n].Key == "" {
+			want[n] = client.Item{Value: it.Value} // with any version
 		}
 	}
 	same := func(got, want client.Item) bool {
 		return bytes.Equal(got.Value, want.Value) && got.Version == cmp.Or(want.Version, got.Version)
 	}
-	if after.counter != counter || !maps.EqualFunc(after.entries, want, same) {
-		h.violated("%s has the counter %d and %v, want %d and %v", key, after.counter, after.entries, counter, want)
+	counter, mark := cmp.Or(before.counter, source.counter), cmp.Or(before.mark, source.mark)
+	if after.counter != counter || after.mark != mark || !maps.EqualFunc(after.entries, want, same) {
+		h.violated("%s is %+v, want the counter %d of the type %s, and %v", key, after, counter, mark, want)
 	}
-	if restarted {
+	if other {
 		h.counts["restarted"]++
-		if overwrite { // the restore has reported that it replaces entries, which a consumer may not have read yet
-			h.consumers[key].due = nil
-		}
 		return
 	}
 	h.counts["restored"]++
-	if number := h.appendTo(key); number <= max(source.highest(), before.highest()) {
+	if number := h.appendTo(key); number != counter+1 {
 		h.violated("an append to %s gets the number %d", key, number)
 	}
 }
@@ -414,8 +413,7 @@ func TestRestoreOfJournalsWithATokenForThePrefix(t *testing.T) {
 			token, err := h.c.CreateToken(w.within(patience), api.TokenRequest{Name: fmt.Sprint("shop", entries), Read: read, Write: []string{h.prefix}})
 			w.must(err)
 			c := w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Token: token.Token})
-			_, err = clientrestore.Run(w.within(patience), c, archive.Items(bytes.NewReader(file), h.prefix, h.prefix),
-				clientrestore.Options{Prefix: h.prefix, Into: h.prefix, Overwrite: true, Restarted: func(string) { w.fail("a restart") }})
+			err = restoreAsTheCommand(w.within(patience), c, file, restoreOptions{Prefix: h.prefix, Overwrite: true})
 			if read == nil && (!errors.Is(err, client.ErrForbidden) || !strings.Contains(err.Error(), key)) || read != nil && err != nil {
 				w.fail("with permission to read %q: %v", read, err)
 			}
@@ -437,7 +435,7 @@ func (w *world) balances(n int) []byte {
 	return h.backup()
 }
 
-// Any number with a tag may be a counter. The command must not pay for that with requests for each balance.
+// Any number with a tag may be a counter. Only "restore --overwrite" may pay for that with requests for each balance.
 func TestBalancesAreRestoredInBatches(t *testing.T) {
 	const balances = 640
 	restoreScript(t, 2, func(w *world) {
@@ -449,25 +447,22 @@ func TestBalancesAreRestoredInBatches(t *testing.T) {
 		}
 		c := w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Hook: hook})
 		h := &journalHistory{world: w, c: n.admin}
-		for _, overwrite := range []bool{false, true} {
-			_, err := h.c.DeletePrefix(w.within(patience), "acct/{1") // 111 keys
-			w.must(err)
-			_, err = h.c.Transact(w.within(patience), client.NewTxn().Append("acct/{1}", nil).Put("acct/{2}", []byte("9")))
+		for _, o := range []restoreOptions{{}, {Overwrite: true, Import: true}, {Overwrite: true}} {
+			w.wipePrefix(h.c, "acct/{1") // 111 keys
+			_, err := h.c.Transact(w.within(patience), client.NewTxn().Append("acct/{1}", nil).Put("acct/{2}", []byte("9")))
 			w.must(err)
 			calls.Store(0)
-			var restarted []string
-			done, err := clientrestore.Run(w.within(patience), c, archive.Items(bytes.NewReader(file), "acct/", "acct/"), clientrestore.Options{
-				Prefix: "acct/", Into: "acct/", Overwrite: overwrite, Restarted: func(key string) { restarted = append(restarted, key) },
-			})
+			done, err := runRestore(w.within(patience), c, file, o)
 			w.must(err)
 			number := func(key string) int64 { return h.live(key).counter }
-			got := [...]int64{int64(done.Keys), int64(done.Skipped), number("acct/{1}"), number("acct/{2}"), number("acct/{10}")}
-			want := [...]int64{110, balances - 111, 1, 9, 5}
-			if overwrite {
-				want = [...]int64{balances, 0, 5, 5, 5}
+			got := [...]int64{int64(done.Keys), int64(done.JournalCount), number("acct/{1}"), number("acct/{2}"), number("acct/{10}")}
+			want := [...]int64{110, 0, 1, 9, 5}
+			if o.Overwrite {
+				want = [...]int64{balances - 1, 1, 1, 5, 5}
 			}
-			if got != want || !slices.Equal(restarted, []string{"acct/{1}"}) || calls.Load() > balances/8 {
-				w.fail("overwrite %t: %v, want %v; restarted %q; %d calls", overwrite, got, want, restarted, calls.Load())
+			readsEach := o.Overwrite && !o.Import // it may replace a counter that has no mark yet
+			if got != want || !readsEach && calls.Load() > balances/8 {
+				w.fail("%+v: %v, want %v; %d calls", o, got, want, calls.Load())
 			}
 		}
 	})
@@ -482,8 +477,7 @@ func TestRestoreOfJournalsOutlastsARestart(t *testing.T) {
 		h.appendTo(key)
 		file := h.backup()
 		for _, op := range []string{"get", "list", "transact"} {
-			_, err := h.c.DeletePrefix(w.within(time.Minute), h.prefix)
-			w.must(err)
+			w.wipePrefix(h.c, h.prefix)
 			reached, killed, restored := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 			once := sync.OnceFunc(func() { close(reached) })
 			hook := func(ctx context.Context, call *client.Call) (context.Context, func()) {
@@ -495,11 +489,7 @@ func TestRestoreOfJournalsOutlastsARestart(t *testing.T) {
 			}
 			c := w.newClient(w.desk, client.Config{Nodes: []string{n.http()}, Hook: hook})
 			ctx := w.within(2 * time.Minute)
-			go func() {
-				_, err := clientrestore.Run(ctx, c, archive.Items(bytes.NewReader(file), h.prefix, h.prefix),
-					clientrestore.Options{Prefix: h.prefix, Into: h.prefix, Restarted: func(string) { w.fail("a restart") }})
-				restored <- err
-			}()
+			go func() { restored <- restoreAsTheCommand(ctx, c, file, restoreOptions{Prefix: h.prefix}) }()
 			<-reached
 			w.kill(n, false)
 			close(killed)
