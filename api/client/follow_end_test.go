@@ -14,8 +14,8 @@ import (
 func TestEntriesDoesNotEndSilentlyIfTheCounterIsBehind(t *testing.T) {
 	const total = 1200
 	for name, change := range map[string]*client.Txn{
-		"absent": client.NewTxn().Delete("log/{1}"),
-		"behind": client.NewTxn().Put("log/{1}", []byte("3")),
+		"absent": client.NewTxn(client.Managed()).Delete("log/{1}"),
+		"behind": setCounter("log/{1}", "3"),
 	} {
 		testnet.Run(t, name, func(t *testing.T) {
 			j := newJournal(t, 1)
@@ -57,7 +57,7 @@ func TestEntriesFailsIfEntriesFollowTheCounter(t *testing.T) {
 			j := newJournal(t, 1)
 			j.append(1)
 			j.putEntries(c.restoredFrom, 1020)
-			j.transact(client.NewTxn().Put(j.key, strconv.AppendInt(nil, c.counter, 10)).Put(j.key+"/9", nil))
+			j.transact(setCounter(j.key, strconv.FormatInt(c.counter, 10)).Put(j.key+"/9", nil))
 			if got, err := read(j.c.Entries(t.Context(), j.key, client.JournalPosition{}), 0); !errors.Is(err, c.want) {
 				t.Errorf("%d entries, and then %v", len(strings.Fields(got)), err)
 			}
@@ -94,7 +94,7 @@ func TestChangedJournalOffersAPosition(t *testing.T) {
 	for name, change := range map[string]*client.Txn{
 		"copied":        client.NewTxn().Put(client.EntryKey("log/{1}", 2), []byte("2")),
 		"touched":       client.NewTxn().Touch(client.EntryKey("log/{1}", 2), 0),
-		"lower counter": client.NewTxn().Put("log/{1}", []byte("1")),
+		"lower counter": setCounter("log/{1}", "1"),
 	} {
 		testnet.Run(t, name, func(t *testing.T) {
 			j := newJournal(t, 1)
@@ -105,7 +105,7 @@ func TestChangedJournalOffersAPosition(t *testing.T) {
 			if !ok || changed.Position != j.positions[2] || !strings.Contains(err.Error(), "only copied, continue after 2.0.") {
 				t.Fatal(err)
 			}
-			j.transact(client.NewTxn().Put(j.key, []byte("3")))
+			j.transact(setCounter(j.key, "3"))
 			if got, err := read(j.c.Entries(t.Context(), j.key, client.JournalPosition{Number: 2}), 0); got != "3" || err != nil {
 				t.Errorf("after 2.0: %q, %v", got, err)
 			}

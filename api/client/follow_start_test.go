@@ -83,8 +83,8 @@ func TestFollowRemembersWhichEntryIsDue(t *testing.T) {
 		change *client.Txn
 		want   error
 	}{
-		"trimmed":       {client.NewTxn().Put("log/{1}", []byte("4")).Append("log/{1}", nil), client.ErrTrimmed},
-		"started again": {client.NewTxn().Delete("log/{1}").Append("log/{1}", nil), client.ErrJournalChanged},
+		"trimmed":       {setCounter("log/{1}", "4").Append("log/{1}", nil), client.ErrTrimmed},
+		"started again": {client.NewTxn(client.Managed()).Delete("log/{1}").Append("log/{1}", nil), client.ErrJournalChanged},
 	} {
 		testnet.Run(t, name, func(t *testing.T) {
 			j := newJournal(t, 1)

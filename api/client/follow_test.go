@@ -19,6 +19,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -45,6 +46,11 @@ func (j *journal) transact(t *client.Txn) []client.OpResult {
 		return nil
 	}
 	return r.Results
+}
+
+// setCounter returns a transaction that changes the counter of a journal, as a failover or a restore of the whole cluster can.
+func setCounter(key, value string) *client.Txn {
+	return client.NewTxn(client.Managed()).PutAs(key, keyformat.AdoptedID.CounterType(), []byte(value))
 }
 
 // append adds n entries, one transaction for each.
@@ -96,7 +102,7 @@ func TestFollowFindsGapsAndChanges(t *testing.T) {
 		}
 	}
 	put := func(suffix, value string) func(*journal) {
-		return func(j *journal) { j.transact(client.NewTxn().Put(j.key+suffix, []byte(value))) }
+		return func(j *journal) { j.transact(client.NewTxn(client.Managed()).Put(j.key+suffix, []byte(value))) }
 	}
 	foreign := func(j *journal) {
 		txn := client.NewTxn()
@@ -108,7 +114,7 @@ func TestFollowFindsGapsAndChanges(t *testing.T) {
 		}
 		j.transact(txn)
 	}
-	removeCounter := func(j *journal) { j.transact(client.NewTxn().Delete(j.key)) }
+	removeCounter := func(j *journal) { j.transact(client.NewTxn(client.Managed()).Delete(j.key)) }
 	expire := func(j *journal) {
 		j.append(1, client.TTL(time.Hour))
 		j.append(1)

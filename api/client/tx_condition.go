@@ -33,6 +33,11 @@ func (tx *Tx) IfValue(key string, value []byte) {
 	tx.require(onlyKey(key), NewTxn().IfValue(key, value))
 }
 
+// IfContentType adds the condition of Txn.IfContentType; see IfVersion.
+func (tx *Tx) IfContentType(key, mediaType string) {
+	tx.require(onlyKey(key), NewTxn().IfContentType(key, mediaType))
+}
+
 // IfNumber adds the condition of Txn.IfNumber; see IfVersion.
 func (tx *Tx) IfNumber(key string, bounds ...Bound) {
 	tx.require(onlyKey(key), NewTxn().IfNumber(key, bounds...))
