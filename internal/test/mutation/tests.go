@@ -41,6 +41,7 @@ func tests() []test {
 		{"cluster/backup/backups", "TestStandbyAgainstModel", "-standby-seed=%d", nil, logged},
 		rapid("ring", "TestLaws"),
 		rapid("storage", "TestTxnModel"),
+		rapid("storage", "TestProtectionModel"),
 		rapid("storage", "TestLeaseModel"),
 		rapid("storage", "TestBatchesDoNotMatter"),
 		rapid("storage", "TestIndexFollowsItems"),
