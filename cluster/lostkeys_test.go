@@ -84,7 +84,7 @@ func (c *testCluster) wantEqual(p ring.PartitionID) {
 			v := n.engine.View()
 			defer v.Close()
 			state, err := layout.ReadIndexState(v)
-			if err != nil || state.Phase != layout.IndexComplete {
+			if err != nil || state.Phase < layout.IndexComplete {
 				return false
 			}
 			_, err = storage.VerifyIndex(v, nil)

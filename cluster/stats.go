@@ -13,7 +13,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/internal/metric"
 	"github.com/ringkv/ringkv/ring"
-	"github.com/ringkv/ringkv/storage/layout"
+	"github.com/ringkv/ringkv/storage"
 )
 
 // Stats is a node's state for operators.
@@ -143,12 +143,11 @@ func (n *Node) Metrics(ctx context.Context) []metric.Sample {
 	st := n.Stats(ctx)
 	v := n.engine.View()
 	defer v.Close()
-	index, err := layout.ReadIndexState(v)
 	all := append(st.Metrics(), n.traffic.Gate.Metrics()...)
 	all = append(all, reports.GroupMetrics(n.consumers.List())...)
 	all = append(all, n.indexes.Metrics(ctx)...)
 	all = append(all, n.vacuums.Metrics()...)
-	return append(all, metric.Flag("ringkv_key_index_complete", err == nil && index.Phase == layout.IndexComplete,
+	return append(all, metric.Flag("ringkv_key_index_complete", storage.IndexComplete(v),
 		"1 if the node's index of keys is complete. Otherwise listings read each partition."),
 		metric.Counter("ringkv_peer_frames_sent_total", n.peers.Stats().FramesSent,
 			"Frames sent to other nodes. A frame has one or more messages."))

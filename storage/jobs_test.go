@@ -5,6 +5,7 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -123,7 +124,7 @@ func TestStepOfTheIndexBuildReadsFewLongValues(t *testing.T) {
 	steps := 0
 	for complete := false; !complete; steps++ {
 		var err error
-		complete, err = storage.BuildIndex(r.e)
+		complete, err = storage.BuildIndex(r.e, feature.Newest)
 		r.must(err)
 	}
 	if least := keys * valueBytes / (128<<10 + valueBytes); steps < least {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
 )
@@ -18,10 +20,23 @@ const (
 	indexSeekBytes = 1 << 10
 )
 
-// IndexComplete reports whether r has a complete key index.
-func IndexComplete(r engine.Reader) bool {
-	state, err := layout.ReadIndexState(r)
-	return err == nil && state.Phase == layout.IndexComplete
+// IndexComplete reports whether r has a key index with an entry for each item.
+func IndexComplete(r engine.Reader) bool { return indexPhase(r) >= layout.IndexComplete }
+
+// IndexBuilt reports whether BuildIndex has nothing to do at a feature level.
+func IndexBuilt(r engine.Reader, level feature.Level) bool { return indexPhase(r) >= lastPhase(level) }
+
+// indexPhase returns layout.IndexClearing if the state cannot be read.
+func indexPhase(r engine.Reader) layout.IndexPhase {
+	state, _ := layout.ReadIndexState(r)
+	return state.Phase
+}
+
+func lastPhase(level feature.Level) layout.IndexPhase {
+	if level < feature.ProtectedKeys {
+		return layout.IndexComplete
+	}
+	return layout.IndexWithGroups
 }
 
 // CreateIndex gives an empty engine a complete key index. Like the next two functions it commits one batch, so no other may be open.
@@ -43,9 +58,10 @@ func setIndexPhase(e engine.Engine, phase layout.IndexPhase) error {
 	return nil
 }
 
-// BuildIndex takes one short step towards a complete key index, and reports whether it is complete. The engine has all of its progress,
-// so any writes and crashes may come between two steps. After ErrCorrupt nothing has changed: repeat the step when the damage is repaired.
-func BuildIndex(e engine.Engine) (complete bool, err error) {
+// BuildIndex takes one short step towards the key index of a feature level, and reports whether that is complete. The level must be durable
+// on this node. The engine has all of its progress, so any writes and crashes may come between two steps. After ErrCorrupt nothing has
+// changed: repeat the step when the damage is repaired.
+func BuildIndex(e engine.Engine, level feature.Level) (complete bool, err error) {
 	b := e.Batch()
 	defer b.Discard()
 	state, err := layout.ReadIndexState(b)
@@ -57,6 +73,8 @@ func BuildIndex(e engine.Engine) (complete bool, err error) {
 		state, err = clearIndex(b, state.Next)
 	case state.Phase == layout.IndexFilling:
 		state, err = fillIndex(b, state.Next)
+	case state.Phase < lastPhase(level):
+		state, err = addGroups(b, state.Next)
 	default:
 		return true, nil
 	}
@@ -69,12 +87,12 @@ func BuildIndex(e engine.Engine) (complete bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("build the key index: %w", err)
 	}
-	return state.Phase == layout.IndexComplete, nil
+	return state.Phase == lastPhase(level), nil
 }
 
 // clearIndex deletes some entries from an engine key on, and returns the next state.
 func clearIndex(b engine.Batch, from []byte) (layout.IndexState, error) {
-	entries := layout.IndexEntries()
+	entries := engine.KeyRange{Start: layout.AppendDefinitionKey(nil, nil), End: layout.IndexEntries().End}
 	if len(from) > 0 {
 		entries.Start = from
 	}
@@ -118,4 +136,26 @@ func fillIndex(b engine.Batch, from []byte) (layout.IndexState, error) {
 		from = next
 	}
 	return layout.IndexState{Phase: layout.IndexFilling, Next: from}, nil
+}
+
+// addGroups copies the entries of definitions from an engine key on into layout.BucketDefinition, and returns the next state.
+func addGroups(b engine.Batch, from []byte) (layout.IndexState, error) {
+	entries := layout.IndexEntries()
+	if len(from) > 0 {
+		entries.Start = from
+	}
+	next := layout.IndexState{Phase: layout.IndexWithGroups}
+	read := 0
+	err := b.Scan(entries.Start, entries.End, false, func(k, value []byte) (bool, error) {
+		if b.Size() >= indexStepBytes || read >= indexReadBytes {
+			next = layout.IndexState{Phase: layout.IndexAddingGroups, Next: slices.Clone(k)}
+			return false, nil
+		}
+		read += len(k) + entryBytes
+		if key := k[layout.PrefixBytes:]; keyformat.IsDefinitionKey(key) {
+			return true, b.Set(layout.AppendDefinitionKey(nil, key), value)
+		}
+		return true, nil
+	})
+	return next, err
 }

@@ -12,6 +12,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -69,7 +71,7 @@ func indexComplete(e engine.Engine) bool {
 func buildIndex(t tb, e engine.Engine) (steps int) {
 	for done := false; !done; steps++ {
 		var err error
-		done, err = storage.BuildIndex(e)
+		done, err = storage.BuildIndex(e, feature.Newest)
 		check(t, err)
 	}
 	return steps
@@ -141,7 +143,11 @@ func (n *indexNode) apply(t *rapid.T, id ring.PartitionID, commands ...*command.
 }
 
 func indexedKey(id ring.PartitionID, i int) []byte {
-	return fmt.Appendf(nil, "%d/%d/%d-%d%s", i%3, i%7, i, id, strings.Repeat("x", 900*(i%2)))
+	key := fmt.Appendf(nil, "%d/%d/%d-%d%s", i%3, i%7, i, id, strings.Repeat("x", 900*(i%2)))
+	if i%5 < 2 {
+		return append(key, "/"+keyformat.GroupJournals...)
+	}
+	return key
 }
 
 func drawLongPartition(t *rapid.T) ring.PartitionID {
@@ -230,8 +236,8 @@ func (n *indexNode) Build(t *rapid.T) {
 	if rapid.IntRange(0, 5).Draw(t, "discard?") == 5 {
 		check(t, storage.DiscardIndex(n.e))
 	}
-	for range rapid.IntRange(1, 6).Draw(t, "steps") {
-		_, err := storage.BuildIndex(n.e)
+	for range rapid.IntRange(1, 12).Draw(t, "steps") {
+		_, err := storage.BuildIndex(n.e, feature.Newest)
 		check(t, err)
 	}
 }
@@ -276,7 +282,10 @@ func (n *indexNode) List(t *rapid.T) {
 		}
 	}
 	slices.SortFunc(want, func(a, b storage.IndexedItem) int { return bytes.Compare(a.Key, b.Key) })
-	if rapid.Bool().Draw(t, "folders") {
+	if !o.Reverse && rapid.Bool().Draw(t, "definitions") {
+		o.Definitions = true
+		want = append([]storage.IndexedItem(nil), slices.DeleteFunc(want, func(it storage.IndexedItem) bool { return !isDefinition(string(it.Key)) })...)
+	} else if rapid.Bool().Draw(t, "folders") {
 		o.Folders = storage.Folders{Delimiter: "/", PrefixBytes: 2}
 		want = firstOfFolders(want, o.ScanOptions)
 	}
@@ -285,6 +294,8 @@ func (n *indexNode) List(t *rapid.T) {
 		t.Fatalf("the index gives %d items, the partitions %d, or others", len(got), len(want))
 	}
 }
+
+func isDefinition(key string) bool { return strings.HasSuffix(key, "/group/journals") }
 
 // firstOfFolders keeps of each folder the item that a scan finds first, without its value.
 func firstOfFolders(items []storage.IndexedItem, o storage.ScanOptions) (kept []storage.IndexedItem) {
@@ -335,9 +346,31 @@ func (n *indexNode) Check(t *rapid.T) {
 			t.Fatalf("%v index: the entry %.20q has no item in partition %d", state.Phase, key, id)
 		}
 	}
-	if state.Phase == layout.IndexComplete && len(entries) != len(items) {
+	if state.Phase >= layout.IndexComplete && len(entries) != len(items) {
 		t.Fatalf("a complete index has %d entries for %d items", len(entries), len(items))
 	}
+	definitions := definitionEntries(t, n.e)
+	for _, key := range definitions {
+		if _, ok := items[key]; !ok || !isDefinition(key) || state.Phase < layout.IndexAddingGroups {
+			t.Fatalf("%v index: the definitions have %.20q", state.Phase, key)
+		}
+	}
+	for key := range items {
+		if state.Phase == layout.IndexWithGroups && isDefinition(key) && !slices.Contains(definitions, key) {
+			t.Fatalf("the definitions lack %.20q", key)
+		}
+	}
+}
+
+// definitionEntries returns the keys in layout.BucketDefinition.
+func definitionEntries(t tb, e engine.Engine) (keys []string) {
+	v, r := e.View(), layout.DefinitionEntries(nil, nil)
+	defer v.Close()
+	check(t, v.Scan(r.Start, r.End, true, func(k, _ []byte) (bool, error) {
+		keys = append(keys, string(k[layout.PrefixBytes:]))
+		return true, nil
+	}))
+	return keys
 }
 
 func TestIndexFollowsItems(t *testing.T) {
@@ -422,7 +455,11 @@ func TestLargestEntryFitsWithItsIndexEntries(t *testing.T) {
 func TestVerifyIndexFindsWrongEntries(t *testing.T) {
 	const keys = 4100 // more than one part
 	e := memdb.New()
-	withKeys(t, e, keys)
+	b := withKeys(t, e, keys)
+	b.apply(1, putOf("0/group/journals", 1))
+	b.apply(1, putOf("z/group/journals", 1))
+	b.commit()
+	definition := func(folder string) []byte { return layout.AppendDefinitionKey(nil, []byte(folder+"/group/journals")) }
 	if steps := buildIndex(t, e); steps < keys/40 {
 		t.Fatalf("the build took only %d steps", steps)
 	}
@@ -435,6 +472,11 @@ func TestVerifyIndexFindsWrongEntries(t *testing.T) {
 		"no item":          func(b engine.Batch) error { return b.Set(entry(keys), []byte{0, 1}) },
 		"other partition":  func(b engine.Batch) error { return b.Set(entry(2), []byte{0, 1}) },
 		"no partition":     func(b engine.Batch) error { return b.Set(entry(2), nil) },
+
+		"the first definition is missing": func(b engine.Batch) error { return b.Delete(definition("0")) },
+		"the last definition is missing":  func(b engine.Batch) error { return b.Delete(definition("z")) },
+		"a definition without an item":    func(b engine.Batch) error { return b.Set(definition("y"), []byte{0, 1}) },
+		"a definition in another place":   func(b engine.Batch) error { return b.Set(definition("z"), []byte{0, 0}) },
 	} {
 		check(t, verifyIndex(e))
 		b := e.Batch()
@@ -474,5 +516,58 @@ func TestLostIndexHidesNoKeyAndStopsNoReplica(t *testing.T) {
 				t.Errorf("the partitions are %v, %v", ids, err)
 			}
 		})
+	}
+}
+
+// A node may return to 0.9.0 while the level is 17. That release would not maintain the definitions, and takes a later phase for damage.
+func TestDefinitionsAreIndexedFromLevel18(t *testing.T) {
+	e := memdb.New()
+	check(t, storage.CreateIndex(e))
+	b := withKeys(t, e, 300)
+	b.apply(1, putOf("z/group/journals", 1))
+	b.commit()
+	// firstPage returns the keys that a scan finds within ten entries.
+	firstPage := func() (phase layout.IndexPhase, keys int, more bool) {
+		v := e.View()
+		defer v.Close()
+		state, err := layout.ReadIndexState(v)
+		check(t, err)
+		items, next, err := storage.ScanIndex(v, storage.IndexScanOptions{
+			ScanOptions: storage.ScanOptions{Definitions: true}, Partitions: func(ring.PartitionID) bool { return true }, MaxEntries: 10,
+		})
+		check(t, err)
+		return state.Phase, len(items), next != nil
+	}
+	complete, err := storage.BuildIndex(e, feature.ProtectedKeys-1)
+	check(t, err)
+	if phase, keys, more := firstPage(); !complete || phase != layout.IndexComplete || keys > 0 || !more || definitionEntries(t, e) != nil {
+		t.Fatalf("at level 17: complete %t, %v, %d keys, more %t, entries %q", complete, phase, keys, more, definitionEntries(t, e))
+	}
+	if steps := buildIndex(t, e); steps < 3 {
+		t.Errorf("the build took only %d steps", steps)
+	}
+	if phase, keys, more := firstPage(); phase != layout.IndexWithGroups || keys != 1 || more {
+		t.Errorf("at level 18: %v, %d keys, more %t", phase, keys, more)
+	}
+}
+
+func TestScanForDefinitionsEndsAtItsBytes(t *testing.T) {
+	e := memdb.New()
+	b := withKeys(t, e, 100)
+	b.apply(1, putOf("z/group/journals", 1))
+	b.commit()
+	v := e.View()
+	defer v.Close()
+	o := storage.ScanOptions{Definitions: true, MaxBytes: 10_000}
+	var found []storage.Item
+	pages := 0
+	for more := true; more; more = o.Start != nil {
+		items, next, err := storage.Scan(v, 1, o)
+		check(t, err)
+		found, o.Start = append(found, items...), next
+		pages++
+	}
+	if len(found) != 1 || string(found[0].Key) != "z/group/journals" || pages != 6 {
+		t.Errorf("%d items in %d pages", len(found), pages)
 	}
 }

@@ -48,11 +48,17 @@ type IndexedItem struct {
 //
 // A partition that is being installed or dropped shows some of its keys. The caller must rule that out, as Progress describes.
 func ScanIndex(v engine.View, o IndexScanOptions) (items []IndexedItem, next []byte, err error) {
-	if !IndexComplete(v) {
-		return nil, nil, ErrNoIndex
-	}
 	s := newIndexScan(v, &o)
-	if err = s.run(v, layout.IndexPartition, s.step); errors.Is(err, engine.ErrCorrupt) {
+	switch phase := indexPhase(v); {
+	case phase < layout.IndexComplete:
+		return nil, nil, ErrNoIndex
+	case phase == layout.IndexWithGroups && o.Definitions:
+		entries := layout.DefinitionEntries(o.Start, o.End)
+		err = v.Scan(entries.Start, entries.End, false, s.visitEntry)
+	default:
+		err = s.run(v, layout.IndexPartition, s.step)
+	}
+	if errors.Is(err, engine.ErrCorrupt) {
 		err = fmt.Errorf("%w: %s", ErrNoIndex, err.Error())
 	}
 	return s.result(err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 	"github.com/ringkv/ringkv/storage/layout"
@@ -21,6 +22,9 @@ const (
 	partBytesEach = 64 << 10
 	entryBytes    = 48
 )
+
+// definitionBit tells an entry in layout.BucketDefinition from the other entry of its key, in the checksum.
+const definitionBit = 1 << 32
 
 // VerifyIndex compares a part of a complete key index with the items of all partitions, in both directions. The part begins at the key
 // from, nil for the first. next is where the next part begins, nil after the last. Each part may be read from another view, so that no view
@@ -40,10 +44,15 @@ func VerifyIndex(r engine.Reader, from []byte) (next []byte, err error) {
 		return nil, listErr
 	}
 	found := entries.Empty()
+	withGroups := indexPhase(r) == layout.IndexWithGroups
 	for _, id := range slices.DeleteFunc(ids, func(id ring.PartitionID) bool { return id == ring.MetaPartition }) {
 		items := itemRange(id, from, next)
 		err := r.Scan(items.Start, items.End, false, func(k, _ []byte) (bool, error) { // with values, so that a rate limit counts them
-			found.Expect(k[layout.PrefixBytes:], uint64(id))
+			key := k[layout.PrefixBytes:]
+			found.Expect(key, uint64(id))
+			if withGroups && keyformat.IsDefinitionKey(key) {
+				found.Expect(key, uint64(id)|definitionBit)
+			}
 			return true, nil
 		})
 		if err != nil {
@@ -59,7 +68,7 @@ func VerifyIndex(r engine.Reader, from []byte) (next []byte, err error) {
 // readIndexPart returns some keys with their partitions, and the key after them. entries is nil if the index is incomplete.
 func readIndexPart(r engine.Reader, from []byte, maxBytes int) (entries *layout.DerivedRecords, next []byte, err error) {
 	state, err := layout.ReadIndexState(r)
-	if err != nil || state.Phase != layout.IndexComplete {
+	if err != nil || state.Phase < layout.IndexComplete {
 		return nil, nil, err
 	}
 	entries = new(layout.DerivedRecords)
@@ -73,6 +82,15 @@ func readIndexPart(r engine.Reader, from []byte, maxBytes int) (entries *layout.
 		size += len(key) + entryBytes
 		id, err := layout.DecodeIndexEntry(value)
 		entries.Expect(key, uint64(id))
+		return true, err
+	})
+	if err != nil || state.Phase != layout.IndexWithGroups {
+		return entries, next, err
+	}
+	part = layout.DefinitionEntries(from, next)
+	err = r.Scan(part.Start, part.End, false, func(k, value []byte) (bool, error) {
+		id, err := layout.DecodeIndexEntry(value)
+		entries.Expect(k[layout.PrefixBytes:], uint64(id)|definitionBit)
 		return true, err
 	})
 	return entries, next, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -19,6 +20,19 @@ const indexValueBytes = 2
 func IndexEntries() engine.KeyRange {
 	start, end := BucketRange(IndexPartition, BucketItem)
 	return engine.KeyRange{Start: start, End: end}
+}
+
+// DefinitionEntries returns the range of the entries in BucketDefinition from start to end. A nil end means no bound.
+func DefinitionEntries(start, end []byte) engine.KeyRange {
+	if end == nil {
+		return engine.KeyRange{Start: AppendDefinitionKey(nil, start), End: IndexEntries().Start}
+	}
+	return engine.KeyRange{Start: AppendDefinitionKey(nil, start), End: AppendDefinitionKey(nil, end)}
+}
+
+// AppendDefinitionKey appends the engine key of a key's entry in BucketDefinition.
+func AppendDefinitionKey(dst, key []byte) []byte {
+	return append(AppendPrefix(dst, IndexPartition, BucketDefinition), key...)
 }
 
 // AllEntries returns the range of the entries of the key index and of the field indexes. Readers only scan them.
@@ -48,11 +62,15 @@ const (
 	IndexClearing IndexPhase = 0 // its entries mean nothing, and writes ignore it
 	IndexFilling  IndexPhase = 1 // writes maintain it; items from IndexState.Next on may lack their entries
 	IndexComplete IndexPhase = 2 // writes maintain it; each item has its entry
+
+	// Since level 18. Older builds would not maintain BucketDefinition, and they cannot open the data of that level.
+	IndexAddingGroups IndexPhase = 3 // it is complete; writes maintain BucketDefinition too, which may lack keys from IndexState.Next on
+	IndexWithGroups   IndexPhase = 4 // BucketDefinition is complete too
 )
 
 // String returns the phase's name for logs and tests.
 func (p IndexPhase) String() string {
-	return [...]string{"clearing", "filling", "complete"}[min(p, IndexComplete)]
+	return [...]string{"clearing", "filling", "complete", "adding groups", "with groups"}[min(p, IndexWithGroups)]
 }
 
 // IndexState is the state of the key index. An engine without the record has the zero value.
@@ -73,7 +91,7 @@ func readIndexState(r engine.Reader, key []byte) (IndexState, error) {
 		return IndexState{}, nil
 	case err != nil:
 		return IndexState{}, err
-	case len(b) == 0 || IndexPhase(b[0]) > IndexComplete:
+	case len(b) == 0 || IndexPhase(b[0]) > IndexWithGroups:
 		return IndexState{}, engine.Corruptf("state of the key index: %d bytes of an unknown format", len(b))
 	}
 	return IndexState{Phase: IndexPhase(b[0]), Next: slices.Clone(b[1:])}, nil
@@ -87,7 +105,7 @@ func SetIndexState(b engine.Batch, s IndexState) error {
 // IndexChanges collects the items that a batch creates and removes, and then writes the changes of the key index. They come last, so
 // that no limit of the state machine counts them: replicas must agree whether or not their nodes have an index.
 //
-// The changes add no more to Batch.Size than the writes of their items. The zero value is empty.
+// The changes add no more to Batch.Size than the writes of their items, or twice that for definitions of groups. The zero value is empty.
 type IndexChanges struct {
 	changes []byte // for each: whether the item is created, and its engine key
 	size    int    // upper bound of what they add to Batch.Size
@@ -106,7 +124,11 @@ func (c *IndexChanges) Removed(key []byte) { c.add(false, key) }
 func (c *IndexChanges) add(created bool, key []byte) {
 	if len(key) >= PrefixBytes && Bucket(key[PrefixBytes-1]) == BucketItem && partitionOf(key) < IndexPartition {
 		c.changes = codec.AppendBytes(append(c.changes, codec.BoolByte(created)), key)
-		c.size += len(key) + indexValueBytes + engine.WriteOverhead
+		entry := len(key) + indexValueBytes + engine.WriteOverhead
+		c.size += entry
+		if keyformat.IsDefinitionKey(key[PrefixBytes:]) {
+			c.size += entry
+		}
 	}
 }
 
@@ -132,22 +154,29 @@ func (c *IndexChanges) Flush(b engine.Batch, maxBatchBytes int) error {
 	case err != nil || state.Phase == IndexClearing:
 		return err
 	case b.Size()+c.size+discardBytes <= maxBatchBytes:
-		return c.write(b)
+		return c.write(b, state.Phase)
 	}
 	return b.Delete(c.key) // unlike SetIndexState, that is right at every feature level
 }
 
-func (c *IndexChanges) write(b engine.Batch) (err error) {
+func (c *IndexChanges) write(b engine.Batch, phase IndexPhase) (err error) {
 	for d := codec.NewDecoder(c.changes); len(d.Rest) > 0 && err == nil; {
 		created, item := d.Bool(), d.Bytes()
 		c.key = AppendIndexKey(c.key[:0], item)
-		if created {
-			err = b.Create(c.key, IndexValue(item))
-		} else {
-			err = b.Delete(c.key)
+		err = writeEntry(b, c.key, item, created)
+		if err == nil && phase >= IndexAddingGroups && keyformat.IsDefinitionKey(item[PrefixBytes:]) {
+			c.key = AppendDefinitionKey(c.key[:0], item[PrefixBytes:])
+			err = writeEntry(b, c.key, item, created)
 		}
 	}
 	return err
+}
+
+func writeEntry(b engine.Batch, key, item []byte, created bool) error {
+	if created {
+		return b.Create(key, IndexValue(item))
+	}
+	return b.Delete(key)
 }
 
 // AppendIndexKey appends the key of the entry for the item with an engine key.

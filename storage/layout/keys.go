@@ -42,6 +42,10 @@ const (
 	BucketFieldCatalog Bucket = 0x14 // [index ID u64 BE][kind u8] → the definition, or the pending partitions
 )
 
+// BucketDefinition is the part of the key index that finds consumer groups. Only IndexPartition has it; since level 18. It repeats the
+// entries whose keys satisfy keyformat.IsDefinitionKey. It lies directly before BucketItem, so that one scan clears both.
+const BucketDefinition Bucket = 0x0F
+
 // The keys in BucketMeta.
 const (
 	MetaRecord     = 'm' // → Meta

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/repair/offline"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/test/rot"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -187,7 +188,7 @@ func TestDamagedIndexIsReportedAndLosesNoKey(t *testing.T) {
 	w, keys, _ := crowded(t)
 	for _, damaged := range []bool{false, true} {
 		n := w.stopped(0)
-		for !must(storage.BuildIndex(n.Engine)) {
+		for !must(storage.BuildIndex(n.Engine, feature.Newest)) {
 		}
 		salvaged(t, n) // applies the log, which must maintain the index
 		if damaged {

@@ -46,6 +46,9 @@ func Bootstrap(log *raftlog.Log, engine engine.Engine, s *meta.State, node ring.
 	if err := storage.CreateIndex(engine); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
+	if _, err := storage.BuildIndex(engine, log.Level()); err != nil { // adds the groups, which takes one step while there are no keys
+		return fmt.Errorf("bootstrap: %w", err)
+	}
 	var lb raftlog.Batch
 	values := []metaValue{{meta.Key, state}, {meta.UpgradeKey, upgrade}}
 	if err := bootstrapReplica(&lb, engine, ring.MetaPartition, node, s.MetaTarget(), values); err != nil {

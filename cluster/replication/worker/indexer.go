@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -19,7 +20,8 @@ const (
 // indexer builds the node's key index whenever the engine has no complete one. The engine has all of its progress.
 type indexer struct {
 	*workerTime
-	disk *durability
+	disk  *durability
+	level func() feature.Level // that the raft log has, durably
 
 	building bool
 	began    time.Duration // when building was set
@@ -34,7 +36,7 @@ func (x *indexer) tick(idle bool, usage DiskUsage) {
 	}
 	if !x.building {
 		x.building, x.began = true, x.now
-		x.disk.logger.Info("building the key index; until it is complete, listings read each partition")
+		x.disk.logger.Info("building the key index; until it is complete, listings of keys or of consumer groups take longer")
 	}
 	switch {
 	case usage > Normal:
@@ -48,7 +50,7 @@ func (x *indexer) tick(idle bool, usage DiskUsage) {
 func (x *indexer) complete() bool {
 	v := x.disk.engine.View()
 	defer v.Close()
-	return storage.IndexComplete(v)
+	return storage.IndexBuilt(v, x.level())
 }
 
 // step takes a step of the build if one is allowed. After damage it tries again in the next tick: the scrubber has it repaired.
@@ -58,7 +60,7 @@ func (x *indexer) step() error {
 	}
 	x.steps--
 	x.disk.sync.dirty = true
-	complete, err := storage.BuildIndex(x.disk.engine)
+	complete, err := storage.BuildIndex(x.disk.engine, x.level())
 	if errors.Is(err, engine.ErrCorrupt) {
 		if !x.blocked {
 			x.disk.logger.Warn("the build of the key index waits for the repair of damaged data", "err", err)

@@ -98,6 +98,23 @@ func TestIndexOfOldDataIsBuiltWhileTheNodeServes(t *testing.T) {
 	m.wantIndexed(4, keys+1)
 }
 
+func TestGroupsAreIndexedOnceTheLevelRises(t *testing.T) {
+	m := newTestNode(t)
+	m.withKeys(3)
+	withGroups := func() bool {
+		m.wantIndexed(2, 3)
+		v := m.engine.View()
+		defer v.Close()
+		return storage.IndexBuilt(v, feature.ProtectedKeys)
+	}
+	if withGroups() {
+		t.Fatal("the index has a format that the previous release does not know")
+	}
+	if err := m.worker.Raise(feature.ProtectedKeys); err != nil || !withGroups() {
+		t.Fatalf("the groups are not indexed: %v", err)
+	}
+}
+
 // recordedLosses implements worker.Losses, and fails no reads.
 type recordedLosses struct {
 	lost     []engine.KeyRange

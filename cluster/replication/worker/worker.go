@@ -58,7 +58,7 @@ func Open(cfg Config, now time.Duration) (_ *Worker, err error) {
 		node: cfg.Node, electionTicks: cfg.ElectionTicks, heartbeatTicks: cfg.HeartbeatTicks}
 	w.background.engine, _ = cfg.Engine.(engine.BackgroundWriter)
 	w.janitor = janitor{workerTime: &w.workerTime, background: &w.background}
-	w.indexer = indexer{workerTime: &w.workerTime, disk: &w.disk}
+	w.indexer = indexer{workerTime: &w.workerTime, disk: &w.disk, level: w.Level}
 	w.applier = applier{batch: storage.NewBatch(cfg.Engine), background: &w.background, changeLog: cfg.Changes, now: cfg.Now, logger: cfg.Logger}
 	w.fields = fieldIndexer{replicas: &w.replicas, batch: w.applier.batch, postponed: make(map[ring.PartitionID]time.Duration)}
 	if err := cfg.Engine.Sync(); err != nil { // the next steps rely on what they read, which may only be in the page cache

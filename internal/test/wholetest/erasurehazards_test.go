@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/replication/executor"
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 	"github.com/ringkv/ringkv/storage/badgerdb"
@@ -192,7 +193,7 @@ func (x *erasure) leaveKeyIndexIncomplete() {
 func (x *erasure) buildKeyIndexToMark(n *node, phase layout.IndexPhase) []byte {
 	tables := x.engineOf(n)
 	for {
-		complete, err := storage.BuildIndex(tables)
+		complete, err := storage.BuildIndex(tables, feature.Newest)
 		if x.must(err); complete || err != nil {
 			return nil
 		}
