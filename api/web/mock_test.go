@@ -37,8 +37,9 @@ type scene struct {
 	stats      map[string]any
 	hot        map[string]any
 	indexes    []api.IndexStatus
+	groups     []api.ConsumerGroup
 	self       *api.Token // nil without access control
-	noMajority bool       // the indexes cannot be listed
+	noMajority bool       // the indexes and the groups cannot be listed
 }
 
 func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -79,6 +80,8 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		m.plan(w, r, &s)
 	case api.PathIndexes:
 		s.listIndexes(w)
+	case api.PathGroups:
+		s.listGroups(w)
 	case api.PathSelf:
 		if s.self == nil {
 			refuse(w, http.StatusServiceUnavailable, "not_ready", "this cluster has no access control")

@@ -37,6 +37,7 @@ func TestUse(t *testing.T) {
 		{"advice for keys that only add changes", "ok", "now", hotAdvice},
 		{"totals", "ok", "now", totals},
 		{"consumer groups", "groups", "now", consumerGroups},
+		{"protected keys", "ok", "keys", protectedKeys},
 		{"the list of indexes", "indexes", "indexes", listOfIndexes},
 		{"no indexes", "ok", "indexes", noIndexes},
 		{"health warns of indexes", "indexes", "now", indexWarnings},

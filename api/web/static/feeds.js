@@ -16,6 +16,7 @@ export const feeds = {
   stats: feed('/v1/cluster/stats?minutes=15', 10),
   hot: feed('/v1/cluster/hot', 10),
   indexes: feed('/v1/indexes', 5),
+  groups: feed('/v1/consumer-groups', 10, 30),
 };
 
 // contact says when the page began to ask, when the node last answered, and the Problem of the last request if that failed.
@@ -69,7 +70,7 @@ async function ask(f) {
     fail(f, err);
   }
   f.busy = false;
-  if (f === feeds.health && sentences() !== said) for (const name of ['cluster', 'ring', 'moves', 'hot']) feeds[name].asked = 0; // so that the page does not contradict the new sentence
+  if (f === feeds.health && sentences() !== said) for (const name of ['cluster', 'ring', 'moves', 'hot', 'groups']) feeds[name].asked = 0; // so that the page does not contradict the new sentence
   tick();
   if (before.some((x, i) => x !== [f.data, f.denied, f.error][i])) changed();
 }

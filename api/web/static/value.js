@@ -3,7 +3,7 @@ import { hex, showKey } from './bytes.js';
 import { copy, h, memo } from './dom.js';
 import { changeValue, deleteKey } from './edit.js';
 import { feeds } from './feeds.js';
-import { MOST, load, open, readOnly } from './item.js';
+import { MOST, load, open, protection, readOnly } from './item.js';
 import { entryOf } from './journal.js';
 import { bullet, nodesOf } from './nodes.js';
 import { mayWrite } from './rights.js';
@@ -67,8 +67,10 @@ function dump(value) {
 function actions(item) {
   const entry = entryOf(item.key), journal = item.counter ? { prefix: `${item.key}/` } : entry && { prefix: entry.folder, upto: entry.number };
   const toTable = journal && h('a', { class: 'btn main', href: link('keys', journal) }, entry ? 'Show in the journal' : 'Show the journal');
+  const watch = h('a', { class: 'btn', href: link('watch', { key: item.key }) }, 'Watch it');
+  if (protection(item)) return [h('div', { class: 'row' }, toTable, watch), h('p', { class: 'muted quiet' }, protection(item))];
   if (!mayWrite(item.key)) return [toTable && h('div', { class: 'row' }, toTable), h('p', { class: 'muted quiet' }, `This token lacks the permission to write ${showKey(item.key)}.`)];
   return [h('div', { class: 'row' }, toTable, h('button', { class: journal ? 'btn' : 'btn main', disabled: !!readOnly(item), title: readOnly(item) || null, onclick: () => changeValue(item) }, 'Change…'),
-    h('a', { class: 'btn', href: link('watch', { key: item.key }) }, 'Watch it'), h('button', { class: 'btn danger last', onclick: () => deleteKey(item) }, 'Delete…')),
+    watch, h('button', { class: 'btn danger last', onclick: () => deleteKey(item) }, 'Delete…')),
   journal && h('p', { class: 'muted quiet' }, `Changing or deleting ${entry ? 'an entry' : 'the counter'} can stop the journal’s consumers. To correct an entry, append another.`)];
 }

@@ -18,7 +18,7 @@ import { otherToken } from '../token.js';
 
 const MANY = 12; // nodes that get tiles in place of rows
 
-export const now = { title: 'Now', feeds: ['cluster', 'ring', 'moves', 'stats', 'hot'], draw };
+export const now = { title: 'Now', feeds: ['cluster', 'ring', 'moves', 'stats', 'hot', 'groups'], draw };
 
 function draw() {
   const cluster = feeds.cluster.data;
@@ -30,7 +30,8 @@ function draw() {
     h('div', { class: 'now' },
       ringFigure(feeds.ring.data, nodes, feeds.moves.data, nodes.has(selected) ? selected : null),
       h('section', { 'aria-label': 'Figures' }, totals(feeds.hot.data, feeds.ring.data), figures({ nodes, stats: feeds.stats.data, problems, selected }),
-        whyNoFigures(), nodes.size > MANY && tiles(nodes, problems, selected), checks(health?.checks || []), groupsPanel(health?.consumer_groups))),
+        whyNoFigures(), nodes.size > MANY && tiles(nodes, problems, selected), checks(health?.checks || []))),
+    groupsPanel(feeds.groups.error ? [] : feeds.groups.data?.groups, health?.consumer_groups),
   ];
 }
 
