@@ -28,7 +28,7 @@ plan, and ask. All can be repeated after an interruption.
 		Args:    cli.UsageArgs(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.groupCreateCommand(), a.groupSkipCommand(), a.groupDeleteCommand())
+	cmd.AddCommand(a.groupListCommand(), a.groupCreateCommand(), a.groupSkipCommand(), a.groupDeleteCommand())
 	return cmd
 }
 
