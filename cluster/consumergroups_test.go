@@ -1,17 +1,18 @@
 package cluster
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/requests/reports"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 	"github.com/ringkv/ringkv/storage/engine"
 )
@@ -63,6 +64,7 @@ func TestConsumerGroupFallsBehind(t *testing.T) {
 }
 
 func groupFallsBehind(c *testCluster) {
+	c.defineGroups(groupPositions)
 	next := 0
 	report := func(lag time.Duration, workers, failing, stopped int, p reports.Precision) {
 		c.t.Helper()
@@ -126,46 +128,134 @@ func TestRacingLowerBoundsHideNothing(t *testing.T) {
 	})
 }
 
-func TestConsumerGroupsRaceForTheLastPlaces(t *testing.T) {
+// Beyond 256 groups, a report that says nothing new is stored only now and then. That neither hides nor invents a warning.
+func TestManyGroupsWriteLess(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
-		c := newGroupCluster(t, 2, 2)
-		report := func(i int) error {
-			return c.reportGroup(i, fmt.Sprint(i, "/"), reports.Figures{MaxLag: time.Hour}, reports.AllExact)
+		const groups, valid = 2000, 24 * time.Second
+		c := newGroupCluster(t, 1, 1)
+		n, well := c.nodes[0], reports.Figures{MaxLag: 15 * time.Second, Workers: 1}
+		inParallel(groups-1, func(i int) {
+			c.must("report", c.reportGroup(0, fmt.Sprint("z", i, "/"), reports.Figures{MaxLag: time.Hour}, reports.AllExact))
+			c.defineGroups(fmt.Sprint("z", i, "/"))
+		})
+		c.defineGroups(groupPositions)
+		version := func() command.Version {
+			it, err := n.store.GetMeta(t.Context(), fmt.Sprintf("consumer-group/%x", sha256.Sum256([]byte(groupPositions))))
+			c.must("get", err)
+			return it.Version
 		}
-		wantGroups := func(want int) {
-			t.Helper()
-			time.Sleep(time.Second)
-			if got := len(c.nodes[1].ConsumerGroups().List()); got != want || got > reports.MaxGroups {
-				t.Fatalf("%d groups, want %d", got, want)
+		report := func(f reports.Figures) reports.Group {
+			c.must("report", c.reportGroup(0, groupPositions, f, reports.AllExact))
+			time.Sleep(3 * time.Second)
+			return n.ConsumerGroups().List()[0]
+		}
+		report(well)
+		versions := map[command.Version]bool{}
+		for range 40 {
+			if g := report(well); g.Behind() || g.Workers != 1 {
+				t.Fatalf("a group that reports has %+v", g)
+			}
+			versions[version()] = true
+		}
+		if len(versions) != 5 {
+			t.Errorf("%d of 40 reports were stored", len(versions))
+		}
+		for _, f := range []reports.Figures{{Lag: time.Hour}, {}, {Stopped: 1}, {}} {
+			f.MaxLag, f.Workers = well.MaxLag, 1
+			if g := report(f); g.Behind() != (f.Lag > 0) || g.Stopped != f.Stopped {
+				t.Errorf("after the report %+v the group has %+v", f, g)
 			}
 		}
-		var accepted atomic.Int64
-		var reporters sync.WaitGroup
-		for i := range reports.MaxGroups + 8 {
-			reporters.Go(func() {
-				if err := report(i); err == nil {
-					accepted.Add(1)
-				} else if !errors.Is(err, reports.ErrTooManyGroups) {
-					t.Error(err)
+		time.Sleep(valid + well.MaxLag)
+		if g := n.ConsumerGroups().List()[0]; !g.Behind() || g.SilentFor == 0 {
+			t.Errorf("a silent group has %+v", g)
+		}
+	})
+}
+
+func TestMetricsOfTooManyGroups(t *testing.T) {
+	groups := make([]reports.Group, reports.MaxGroups+10)
+	groups[len(groups)-2] = reports.Group{Positions: "behind/", Figures: reports.Figures{Lag: time.Hour}}
+	groups[len(groups)-1] = reports.Group{Positions: "stopped/", Figures: reports.Figures{Stopped: 1}}
+	samples := reports.GroupMetrics(groups)
+	if text := fmt.Sprint(samples); len(samples) != 5*reports.MaxGroups || !strings.Contains(text, "behind/") || !strings.Contains(text, "stopped/") {
+		t.Errorf("%d samples, or a group that needs an operator is missing", len(samples))
+	}
+}
+
+// wantWarnings waits for a time. Then all nodes must warn of exactly these groups.
+func (c *testCluster) wantWarnings(after time.Duration, groups ...string) {
+	c.t.Helper()
+	time.Sleep(after)
+	for _, n := range c.nodes {
+		report, err := n.Health(c.t.Context())
+		c.must("health", err)
+		var warned, behind []string
+		for _, p := range report.Problems {
+			if name, ok := strings.CutPrefix(p.Summary, "No worker of the consumer group "); ok {
+				warned = append(warned, strings.Fields(name)[0])
+			}
+		}
+		for _, g := range n.ConsumerGroups().List() { // which is what the metrics show
+			if g.Behind() {
+				behind = append(behind, g.Positions)
+			}
+		}
+		if !slices.Equal(warned, groups) || !slices.Equal(behind, groups) {
+			c.t.Fatalf("%s warns of %q, and its metrics of %q, want %q", n.cfg.Name, warned, behind, groups)
+		}
+	}
+}
+
+func TestGroupWithoutReportIsSilent(t *testing.T) {
+	t.Parallel()
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
+			t.Parallel()
+			inVirtualTime(t, func(t *testing.T) {
+				c := newTestCluster(t, 3, slowTicks, func(c *Config) { c.Replicas = replicas })
+				c.defineGroups("old/", "night/")
+				c.must("report", c.reportGroup(1, "night/", reports.Figures{MaxLag: 24 * time.Hour}, reports.AllExact))
+				c.must("report", c.reportGroup(1, "gone/", reports.Figures{MaxLag: time.Minute}, reports.AllExact))
+				c.wantWarnings(5 * time.Minute)
+				c.wantWarnings(80*time.Second, "old/")
+				c.must("delete", c.delete(0, "old/group/journals"))
+				c.wantWarnings(80 * time.Second)
+				if got := c.nodes[2].ConsumerGroups().List(); len(got) != 1 || got[0].MaxLag != 24*time.Hour {
+					t.Errorf("the reports are %+v", got)
 				}
 			})
-			if i == reports.MaxGroups-3 {
-				reporters.Wait()
-			}
-		}
-		reporters.Wait()
-		wantGroups(int(accepted.Load()))
-		for i := reports.MaxGroups - 2; i < reports.MaxGroups+8; i++ {
-			_ = report(i) // the refused ones try again
-		}
-		wantGroups(reports.MaxGroups)
-		c.must("report a known one", report(7))
-		if err := report(1000); !errors.Is(err, reports.ErrTooManyGroups) {
-			t.Errorf("one more: %v", err)
-		}
-		c.must("forget", c.nodes[0].ConsumerGroups().Forget(t.Context(), "7/"))
-		c.must("report into the free place", report(1001))
+		})
+	}
+}
+
+func TestNoGroupIsSilentBelowLevel18(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, slowTicks, func(c *Config) { c.Expect, c.FoundingLevel = 1, feature.ProtectedKeys-1 })
+		c.defineGroups("old/")
+		c.wantWarnings(7 * time.Minute)
+		c.must("finish the upgrade", c.nodes[0].Upgrades().Finish(t.Context()))
+		c.wantWarnings(5 * time.Minute)
+		c.wantWarnings(80*time.Second, "old/")
+	})
+}
+
+// Workers cannot report to a suspended cluster, and need a moment afterwards.
+func TestSuspensionMakesNoGroupSilent(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, slowTicks)
+		c.defineGroups(groupPositions)
+		c.must("report", c.reportGroup(0, groupPositions, reports.Figures{MaxLag: time.Minute, Workers: 1}, reports.AllExact))
+		c.suspend(0)
+		time.Sleep(7 * time.Minute)
+		c.must("resume", c.nodes[0].restores.Resume(t.Context(), false))
+		c.wantWarnings(30 * time.Second)
+		c.wantWarnings(40*time.Second, groupPositions)
+		c.suspend(0)
+		c.wantWarnings(time.Second)
 	})
 }
 
@@ -192,6 +282,7 @@ func TestReportFromTheFutureHidesNoDeadGroup(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T) {
 		c := newGroupCluster(t, 1, 1)
+		c.defineGroups(groupPositions)
 		f := reports.Figures{MaxLag: time.Minute, Workers: 1}
 		c.must("report", c.reportGroup(0, groupPositions, f, reports.AllExact))
 		n := c.nodes[0]

@@ -64,7 +64,10 @@ func (n *Node) buildParts() (err error) {
 	n.ports = keys.NewPorts(data)
 	n.reserved = keys.NewReservations(data)
 	n.tokens = tokens.New(data, n.store, n.lister, n.txns, n.peers.ClusterLevel)
-	n.consumers = reports.NewGroups(data, n.store, n.lister, n.proc.IsMember, n.disk.Full)
+	n.consumers = reports.NewGroups(reports.GroupsConfig{
+		Config: data, Store: n.store, Lister: n.lister, Member: n.proc.IsMember, Level: n.peers.ClusterLevel, Full: n.disk.Full,
+		Refuses: func() bool { return n.Restoring() || n.Suspended() }, Logger: n.logger,
+	})
 	n.liveness = membership.NewLiveness(n.proc, n.router, n.peers, n.gossip)
 	n.buildIndexes()
 	n.buildMonitor()

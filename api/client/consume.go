@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -23,7 +24,6 @@ const (
 	spareTurns      = 64
 	defaultTakeover = 15 * time.Second
 	minTakeover     = time.Second
-	defaultMaxLag   = 5 * time.Minute
 	// stallTime is how long a call of the function may run, or reads and commits may fail, until a worker reports that.
 	stallTime = 30 * time.Second
 )
@@ -96,7 +96,7 @@ func (c *Client) newWorker(g Group, fn func(context.Context, *Tx, GroupEntry) er
 		return nil, err
 	}
 	g.Takeover = cmp.Or(g.Takeover, defaultTakeover)
-	g.MaxLag = cmp.Or(g.MaxLag, max(defaultMaxLag, g.Takeover))
+	g.MaxLag = cmp.Or(g.MaxLag, max(keyformat.DefaultMaxLag, g.Takeover))
 	switch {
 	case fn == nil:
 		return nil, &api.InvalidError{Where: "the function", Detail: "is nil"}

@@ -10,7 +10,9 @@ import (
 // Groups returns the consumer groups whose journals, positions or effects overlap the prefixes of the client's token, ordered by their
 // positions. The list is complete, and includes groups without workers. Its names are full ones, even if the client has a prefix.
 //
-// Errors: *Error; ErrUpgradePending.
+// A node that is still building its index reads all keys, so only ctx limits the time.
+//
+// Errors: *Error; ErrUpgradePending; ErrNotJSON if the definition of some group cannot be parsed.
 func (c *Client) Groups(ctx context.Context) (_ []api.ConsumerGroup, err error) {
 	const op = "groups"
 	ctx, o := c.observe(ctx, op, "")

@@ -202,7 +202,6 @@ func (f *fakeStore) Ready(ctx context.Context) error { return f.enter(ctx, "read
 
 func (*fakeStore) ReportGroup(context.Context, string, api.GroupReport) error { return nil }
 func (*fakeStore) ForgetGroup(context.Context, string) error                  { return api.ErrNotFound }
-func (*fakeStore) GroupPositions() []string                                   { return nil }
 
 func (*fakeStore) Metrics(context.Context) []sample.Sample {
 	stats := cluster.Stats{

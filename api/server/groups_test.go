@@ -2,7 +2,6 @@ package server_test
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -136,31 +135,14 @@ func TestPositionsMayBeAnyBytes(t *testing.T) {
 	})
 }
 
-func TestUnknownGroupNamesThoseOfTheToken(t *testing.T) {
+func TestTokenDeletesOnlyItsReports(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		s := newGroupServer(t, cluster.Config{})
 		s.want("other", "PUT", groupTarget("b/at/"), groupReport, 204, "")
 		s.want("write", "DELETE", groupTarget("b/at/"), "", 403, "")
-		s.want("write", "DELETE", groupTarget("a/x/"), "", 404, `"the cluster monitors no consumer group a/x/"`)
 		s.want("write", "PUT", groupTarget("a/at/"), groupReport, 204, "")
-		s.want("write", "DELETE", groupTarget("a/x/"), "", 404, `a/x/; it monitors a/at/"`)
-		s.want("admin", "DELETE", groupTarget("a/x/"), "", 404, `a/x/; it monitors a/at/, b/at/"`)
 		s.want("write", "DELETE", groupTarget("a/at/"), "", 204, "")
-		s.want("write", "DELETE", groupTarget("a/at/"), "", 404, `"not_found"`)
-	})
-}
-
-func TestTooManyGroups(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		s := newGroupServer(t, cluster.Config{})
-		for i := range 256 {
-			s.want("write", "PUT", groupTarget(fmt.Sprintf("a/%03d/", i)), groupReport, 204, "")
-		}
-		answer := s.want("write", "PUT", groupTarget("a/"), groupReport, 413, `256 consumer groups already; end one with \"ringkv journal forget`)
-		if !strings.Contains(string(answer), `"retryable":false`) {
-			t.Errorf("clients would retry: %s", answer)
-		}
-		s.want("write", "DELETE", groupTarget("a/"), "", 404, `a/008/, a/009/, and 246 more"`)
+		s.want("write", "DELETE", groupTarget("a/at/"), "", 404, `"the cluster has no report of the consumer group a/at/"`)
 	})
 }
 

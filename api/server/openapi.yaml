@@ -1478,6 +1478,7 @@ paths:
                   - {positions: points/at/, journals: ledger/, effects: [points/sum/], id: 5f0c2a9e7b1d4c63, state: active, version: 12}
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
         "409": {$ref: "#/components/responses/UpgradePending"}
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1487,8 +1488,11 @@ paths:
       summary: Report how far a consumer group is behind
       description: |
         One worker reports for its group, every few seconds. The lag grows by the wall clock until the next report. Health warns
-        `group_behind` beyond `max_lag_ms`, and `group_stopped` while `stopped` is above 0. A cluster monitors up to 256 groups, and
-        answers 413 to another one. A suspended cluster and a standby answer 503. Unknown members are ignored.
+        `group_behind` beyond `max_lag_ms`, and `group_stopped` while `stopped` is above 0. From feature level 18, a group that
+        has never reported counts as silent, with a `max_lag_ms` of five minutes. The last report of a group that does not exist is deleted.
+
+        With more than 256 groups, the cluster drops some of the reports that change nothing. A suspended cluster and a standby answer
+        503. Unknown members are ignored.
       parameters:
         - $ref: "#/components/parameters/GroupPositions"
       requestBody:
@@ -1524,17 +1528,18 @@ paths:
     delete:
       operationId: forgetGroup
       tags: [cluster]
-      summary: End the warnings and the metrics of a consumer group
-      description: No key is deleted. A worker that still runs reports the group again.
+      summary: Delete the report of a consumer group
+      description: |
+        `ringkv group delete` calls it last. No key is deleted, and a group that still exists gets another report within a minute or two.
       parameters:
         - $ref: "#/components/parameters/GroupPositions"
       responses:
-        "204": {description: The cluster has forgotten the group.}
+        "204": {description: The report is deleted.}
         "400": {$ref: "#/components/responses/InvalidWrite"}
         "401": {$ref: "#/components/responses/UnauthorizedWrite"}
         "403": {$ref: "#/components/responses/ForbiddenWrite"}
         "404":
-          description: "`not_found`: the cluster monitors no such group."
+          description: "`not_found`: the cluster has no report of that group."
           content:
             application/problem+json:
               schema: {$ref: "#/components/schemas/Problem"}
@@ -1542,7 +1547,7 @@ paths:
                 type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#not_found
                 title: Key not found
                 status: 404
-                detail: "the cluster monitors no consumer group old/at/; it monitors points/at/"
+                detail: "the cluster has no report of the consumer group old/at/"
                 code: not_found
                 retryable: false
                 outcome: aborted
@@ -3997,7 +4002,7 @@ components:
                   no_quorum, no_leader, restoring, no_metadata_quorum, node_down, node_silent, few_replicas, unequal_replicas,
                   damaged_replicas, disk_space, slow_fsync, sick_node, refused_writes, certificate, mixed_versions, job_failing,
                   cpu_throttled, metadata_behind, archive_failing, archive_behind, wrong_address, redis_hangups, vacuum_failed,
-                  busy_client, suspended, standby_behind, standby_failing, group_behind, group_stopped,
+                  busy_client, suspended, standby_behind, standby_failing, group_behind, group_stopped, too_many_groups,
                   standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone, no_connection,
                   slowed_writes, refused_connections, index_unavailable, index_at_risk and index_stalled. Later versions may
                   have more.
@@ -4031,7 +4036,7 @@ components:
               summary: {type: string, description: "A few words, as `64 of 64 partitions`."}
         consumer_groups:
           type: array
-          description: The last report of each monitored group, by positions. Absent if there is none.
+          description: The last report of each group, by positions. Absent if there is none, and while the cluster refuses clients.
           items:
             type: object
             required: [lag_ms, max_lag_ms, workers, failing, stopped]

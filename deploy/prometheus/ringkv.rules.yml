@@ -364,7 +364,7 @@ groups:
           summary: The consumer group {{ $labels.group }} is {{ $value | humanizeDuration }} behind.
           description: >-
             Run "ringkv journal list PREFIX --positions P --problems", which shows the journals that wait, and why. Start the workers if
-            none runs, unless the group's positions were deleted by mistake.
+            none runs. "ringkv group list" shows the group's journals and its state.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-is-behind
 
       - alert: RingkvConsumerGroupStopped
@@ -374,8 +374,8 @@ groups:
         annotations:
           summary: The consumer group {{ $labels.group }} has stopped journals.
           description: >-
-            Run "ringkv journal list PREFIX --positions P --problems", which names the journals and the cause. Do not delete their
-            positions, or the group repeats its effects.
+            Run "ringkv journal list PREFIX --positions P --problems", which names the journals and the cause. Restore missing
+            entries if you can. Otherwise use "ringkv group rollback" or "ringkv group skip".
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-has-stopped-journals
 
       # Any leader may refuse, since the leadership can move. A leader without the series has not heard of the index. Most nodes must know

@@ -237,7 +237,7 @@ tests:
               summary: The consumer group points/at/ is 2m 0s behind.
               description: >-
                 Run "ringkv journal list PREFIX --positions P --problems", which shows the journals that wait, and why. Start the workers if
-                none runs, unless the group's positions were deleted by mistake.
+                none runs. "ringkv group list" shows the group's journals and its state.
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-is-behind
 
   - name: three journals stop for five minutes, and two nodes are cut off in turn
@@ -255,8 +255,8 @@ tests:
             exp_annotations:
               summary: The consumer group points/at/ has stopped journals.
               description: >-
-                Run "ringkv journal list PREFIX --positions P --problems", which names the journals and the cause. Do not delete their
-                positions, or the group repeats its effects.
+                Run "ringkv journal list PREFIX --positions P --problems", which names the journals and the cause. Restore missing
+                entries if you can. Otherwise use "ringkv group rollback" or "ringkv group skip".
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-consumer-group-has-stopped-journals
       - {alertname: RingkvConsumerGroupStopped, eval_time: 12m, exp_alerts: []}
 

@@ -3,10 +3,14 @@ package keyformat
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // definitionSuffix ends the key of every Definition. Nodes index the keys that end so, and thereby find all groups.
 const definitionSuffix = "/" + GroupJournals
+
+// DefaultMaxLag is the lag beyond which a group is behind, unless its workers report another limit.
+const DefaultMaxLag = 5 * time.Minute
 
 // IsDefinitionKey reports whether a key has the name of a group's Definition.
 func IsDefinitionKey(key []byte) bool {

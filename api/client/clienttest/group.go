@@ -2,8 +2,6 @@ package clienttest
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -25,11 +23,4 @@ func (s *store) ForgetGroup(_ context.Context, positions string) error {
 	}
 	delete(s.groups, positions)
 	return nil
-}
-
-// GroupPositions returns the groups that have reported.
-func (s *store) GroupPositions() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Sorted(maps.Keys(s.groups))
 }

@@ -1,5 +1,5 @@
-// Package listing reads pages of keys in byte order over all partitions: plain listings, folders and snapshots. It has their messages
-// and their memory accounting. The rules, such as L2 and S4, are in cluster/requests/rangeread/DESIGN.md.
+// Package listing reads pages of keys in byte order over all partitions: plain listings, folders, snapshots, and the list of consumer
+// groups. It has their messages and their memory accounting. The rules, such as L2 and S4, are in cluster/requests/rangeread/DESIGN.md.
 //
 // As in package keys, a method whose name ends in Local runs on the node that answers. New registers those with the router, so it must
 // be called before the transport starts. The package writes nothing. A Lister is safe for concurrent use.

@@ -1,8 +1,8 @@
 package reports
 
 import (
-	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -11,13 +11,10 @@ import (
 	"github.com/ringkv/ringkv/internal/metric"
 )
 
-// This file describes monitored consumer groups, for the packages that store, judge and serve their reports. It has no state.
+// This file describes consumer groups, for the packages that store, judge and serve their reports. It has no state.
 
-// MaxGroups bounds the series of a metric, and the writes to the metadata group.
-const MaxGroups = 256
-
-// ErrTooManyGroups is returned for the first report of a group while the cluster knows MaxGroups others.
-var ErrTooManyGroups = errors.New("too many monitored consumer groups")
+// MaxGroups is the number of groups beyond which health warns. It bounds the series of a metric.
+const MaxGroups = 4096
 
 // Figures are what a worker reports of its group.
 type Figures struct {
@@ -70,8 +67,16 @@ func isPlain(b byte) bool {
 	return 'a' <= b && b <= 'z' || 'A' <= b && b <= 'Z' || '0' <= b && b <= '9' || strings.IndexByte("_./:-", b) >= 0
 }
 
-// GroupMetrics returns the metrics of groups.
+// Behind reports whether an entry has waited too long, or the workers are silent for too long.
+func (g *Group) Behind() bool { return g.Lag > g.MaxLag }
+
+// GroupMetrics returns the metrics of up to MaxGroups groups. It prefers those that need an operator, so that their alerts fire.
 func GroupMetrics(groups []Group) (all []metric.Sample) {
+	if len(groups) > MaxGroups {
+		isWell := func(g Group) bool { return !g.Behind() && g.Stopped == 0 }
+		well := slices.DeleteFunc(slices.Clone(groups), func(g Group) bool { return !isWell(g) })
+		groups = append(slices.DeleteFunc(slices.Clone(groups), isWell), well...)[:MaxGroups]
+	}
 	for _, g := range groups {
 		name := GroupName(g.Positions)
 		all = append(all,

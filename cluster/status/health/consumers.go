@@ -13,7 +13,7 @@ const (
 	effectOfStop = "The entries of a stopped journal wait for an operator. Other journals go on."
 )
 
-// checkConsumers finds monitored consumer groups that are behind, or have stopped journals. A cluster without any does not list this check.
+// checkConsumers finds consumer groups that are behind, or have stopped journals. A cluster without any does not list this check.
 func checkConsumers(f *Facts) (Check, []Problem) {
 	if len(f.ConsumerGroups) == 0 {
 		return Check{}, nil
@@ -22,7 +22,7 @@ func checkConsumers(f *Facts) (Check, []Problem) {
 	for i := range f.ConsumerGroups {
 		g := &f.ConsumerGroups[i]
 		name := reports.GroupName(g.Positions)
-		if g.Lag > g.MaxLag {
+		if g.Behind() {
 			behind.add(name, Problem{
 				Code: "group_behind", State: Warning, Since: f.Now.Add(g.MaxLag - g.Lag), Summary: lagSummary(name, g),
 				Effect: join(effectOfLag, failingJournals(g)), Steps: lagSteps(name, g.SilentFor > 0),
@@ -37,7 +37,20 @@ func checkConsumers(f *Facts) (Check, []Problem) {
 	}
 	summary := fmt.Sprintf("%d monitored, %d behind, %d with stopped journals", len(f.ConsumerGroups), len(behind.names), len(stopped.names))
 	return Check{Code: "consumer_groups", State: OK, Summary: summary}, slices.Concat(
-		behind.grouped("are behind", effectOfLag, lagSteps("P", true)), stopped.grouped("have stopped journals", effectOfStop, stopSteps("P")))
+		behind.grouped("are behind", effectOfLag, lagSteps("P", true)), stopped.grouped("have stopped journals", effectOfStop, stopSteps("P")),
+		tooManyGroups(len(f.ConsumerGroups)))
+}
+
+func tooManyGroups(groups int) []Problem {
+	if groups <= reports.MaxGroups {
+		return nil
+	}
+	return []Problem{{
+		Code: "too_many_groups", State: Warning, Summary: fmt.Sprintf("The cluster has %s.", count(groups, "consumer group")),
+		Effect: fmt.Sprintf("They all work, but metrics show only %d, a silent one is noticed later, and each step of retention reads all.",
+			reports.MaxGroups),
+		Steps: []Step{{Text: "Look for groups that are abandoned.", Action: "group list"}, deleteStep("P")},
+	}}
 }
 
 func lagSummary(name string, g *reports.Group) string {
@@ -55,34 +68,43 @@ func failingJournals(g *reports.Group) string {
 }
 
 func lagSteps(name string, mayBeGone bool) []Step {
-	restore := deletedPositionsStep("start no worker: it")
-	if mayBeGone {
-		return []Step{restore, {Text: "Check that the group's workers run and reach the cluster. Start them if not."}, listStep(name), forgetStep(name)}
+	if !mayBeGone {
+		const fix = "Fix what fails. If nothing does, check that the workers do not keep restarting, or start more."
+		return []Step{stateStep(), listStep(name), {Text: fix}}
 	}
-	return []Step{listStep(name), restore, {Text: "Fix what fails. If nothing does, check that the workers do not keep restarting, or start more."}}
+	const start = "Check that the group's workers run and reach the cluster. Start them if not. " +
+		"Workers that run only now and then need a longer MaxLag, and those of 0.9.0 report only if they have one."
+	return []Step{{Text: start}, stateStep(), listStep(name), deleteStep(name)}
 }
 
+// stopSteps puts the remedies that lose nothing first.
 func stopSteps(name string) []Step {
-	resume := Step{Text: "Resume the stopped journals.", Action: "journal resume PREFIX --positions " + name}
-	return []Step{listStep(name), deletedPositionsStep("resume nothing: the group"), resume, forgetStep(name)}
+	return []Step{
+		stateStep(), listStep(name),
+		{Text: "If a backup has the missing entries, restore them. A trimmed journal then continues by itself."},
+		commandStep("If a journal has changed, return the positions and the effects to a backup from before.", "rollback", name, " FILE"),
+		commandStep("If missing entries are gone for good, pass over them. They then never take effect.", "skip", name, ""),
+	}
 }
 
-// deletedPositionsStep comes before each step that lets a group go on. A worker that starts without positions takes all journals for new ones.
-func deletedPositionsStep(refrain string) Step {
-	return Step{Text: "If the group's positions were deleted by mistake and are not restored yet, " + refrain + " would handle entries again. " +
-		`Follow docs/roll-back-a-group.md.`}
+func stateStep() Step {
+	return Step{Text: "Look up the group's journals. If it is not active, repeat the command that was interrupted.", Action: "group list"}
 }
 
 func listStep(name string) Step {
 	return Step{Text: "Find out why journals wait. PREFIX is their folder.", Action: "journal list PREFIX --positions " + name + " --problems"}
 }
 
-func forgetStep(name string) Step {
-	const text = "If the group is gone, make the cluster forget it."
+func deleteStep(name string) Step {
+	return commandStep("If a group will never run again, delete it. Retention then no longer keeps its entries.", "delete", name, "")
+}
+
+// commandStep returns a step whose action is a subcommand of "group".
+func commandStep(text, subcommand, name, rest string) Step {
 	if strings.HasPrefix(name, "$") && strings.Contains(name, `\x00`) { // a shell would cut the argument there, and name another group
-		return Step{Text: text + " Use DELETE /v1/consumer-groups, since a command can't take a zero byte."}
+		return Step{Text: text + " A command can't take the zero byte in this group's name, so that needs a program."}
 	}
-	return Step{Text: text, Action: "journal forget --positions " + name}
+	return Step{Text: text, Action: "group " + subcommand + " " + name + rest}
 }
 
 // groupProblems is the problems of one kind that consumer groups have, and the names of these.
@@ -103,7 +125,7 @@ func (g *groupProblems) grouped(predicate, effect string, steps []Step) []Proble
 	}
 	one := slices.MinFunc(g.problems, func(a, b Problem) int { return a.Since.Compare(b.Since) })
 	one.Summary, one.Effect = fmt.Sprintf("%s %s.", count(len(g.names), "consumer group"), predicate), effect
-	which := fmt.Sprintf(`Do the following for each group P: %s. The dashboard and "ringkv status --json" list all.`, list(g.names, "and"))
+	which := fmt.Sprintf(`Do the following for each group P: %s. The dashboard and "ringkv group list" show all.`, list(g.names, "and"))
 	one.Steps = append([]Step{{Text: which}}, steps...)
 	return []Problem{one}
 }

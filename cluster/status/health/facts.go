@@ -32,7 +32,7 @@ type Facts struct {
 	Standby        Standby // counts only if the Figures of some node say that the cluster is one
 	// ZonesPending says that the placement ignores zones until every node has one.
 	ZonesPending bool
-	// ConsumerGroups are the monitored ones, by their positions.
+	// ConsumerGroups are the last reports of the groups, by their positions.
 	ConsumerGroups []reports.Group
 	// Indexes are the field indexes, ordered by name. Their Bytes and Misfits are not set.
 	Indexes []fieldindex.Status

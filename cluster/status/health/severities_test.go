@@ -67,7 +67,7 @@ var onlyAlerts = []string{"RingkvNoNodeAnswers", "RingkvReplacedReplicas", "Ring
 var withoutAlert = []string{
 	"metadata_behind warning", "wrong_address warning", "slowed_writes warning",
 	"busy_client warning", "standby_clock warning", "standby_promoting warning", "standby_undoing warning",
-	"index_at_risk warning",
+	"index_at_risk warning", "too_many_groups warning",
 }
 
 // TestSeveritiesAgree shows that every problem has the same severity on the dashboard, in "ringkv status", and as an alert.
@@ -148,6 +148,7 @@ var everyProblem = []func(f *health.Facts){
 	},
 	func(f *health.Facts) { f.Archives = []backups.Archive{{Name: "a", Problem: "full backups fail"}} },
 	func(f *health.Facts) { f.ConsumerGroups = append(f.ConsumerGroups, group("a/", time.Hour, 1, 0, 1)) },
+	func(f *health.Facts) { f.ConsumerGroups = wellGroups(5000) },
 	func(f *health.Facts) { f.Indexes = append(f.Indexes, readyIndex("a", builds{"n1": refusing})) },
 	func(f *health.Facts) {
 		f.Indexes = append(f.Indexes, readyIndex("a", builds{"n1": stalled, "n2": stalled}))

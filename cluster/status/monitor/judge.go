@@ -74,7 +74,11 @@ func (m *Monitor) judge() {
 	m.remember(r.Problems, now)
 	m.holders = holdersOf(f, answers, m.holders)
 	m.judged, m.judgedAt = r, time.Now()
-	m.refusing = slices.ContainsFunc(f.Nodes, func(n health.Node) bool {
+	m.refusing = refusesClients(f)
+}
+
+func refusesClients(f *health.Facts) bool {
+	return slices.ContainsFunc(f.Nodes, func(n health.Node) bool {
 		return n.Figures != nil && (n.Figures.Standby || n.Figures.Restoring || n.Figures.Suspended)
 	})
 }
@@ -141,7 +145,7 @@ func (m *Monitor) facts(s *meta.State, answers []answer, now time.Time) *health.
 	if m.cfg.Vacuums != nil {
 		f.Vacuums, f.VacuumFailures = m.cfg.Vacuums(), m.cfg.VacuumFailures()
 	}
-	if m.cfg.ConsumerGroups != nil {
+	if m.cfg.ConsumerGroups != nil && !refusesClients(f) { // a node without replicas does not know that itself
 		f.ConsumerGroups = m.cfg.ConsumerGroups()
 	}
 	return f

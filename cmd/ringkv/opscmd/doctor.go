@@ -37,7 +37,7 @@ errors.txt            what could not be collected
 
 It contains names and addresses of nodes, but no values, keys, tokens or secrets. In log
 lines a placeholder like #3f9a1c2b stands for a key or another quoted text.
-Metrics and problems name the folder of each monitored consumer group.
+Metrics and problems name the folder of each consumer group.
 `
 
 func (a *app) doctorCommand() *cobra.Command {
@@ -51,7 +51,7 @@ report. With -, the file goes to standard output.
 
 The file contains the names and addresses of nodes. It contains no values, keys,
 tokens or secrets. In log lines, a placeholder like #3f9a1c2b replaces each key.
-Metrics and problems name the folder of each monitored consumer group.
+Metrics and problems name the folder of each consumer group.
 
 If the cluster is slow, run the command with --profile during the slowdown. The
 file then shows where the nodes spend CPU time.
@@ -159,7 +159,7 @@ func printReport(out io.Writer, r *report, file string) error {
 nodes, settings, log lines and figures, but no values, keys, tokens or secrets:
 in log lines a placeholder like #3f9a1c2b stands for a key. To see for yourself, unpack
 it with tar -xzf. Add the logs of nodes that did not answer.
-Metrics and problems name the folder of each monitored consumer group.
+Metrics and problems name the folder of each consumer group.
 `, collected, file)
 	return err
 }

@@ -25,7 +25,7 @@ func (a *app) statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the nodes of the cluster",
 		Long: `Show the nodes of the cluster, as one node sees them. Below them follows the
-cluster's health: its archives, its last vacuum, its monitored consumer groups,
+cluster's health: its archives, its last vacuum, its consumer groups,
 its indexes, its problems, their effect on clients, and what to do. Health is
 omitted if the token lacks the permission "monitor". With --json, health is in
 the members "health" and "indexes", and nodes that have left are included.
@@ -109,7 +109,7 @@ func archivesText(h *api.Health) string {
 // vacuumText has a line for each recent vacuum.
 func vacuumText(h *api.Health) string { return checkText(h, "vacuum", "vacuum: ") }
 
-// groupsText counts the monitored consumer groups, if there are any.
+// groupsText counts the consumer groups, if there are any.
 func groupsText(h *api.Health) string { return checkText(h, "consumer_groups", "consumer groups: ") }
 
 // statusOfIndexes asks for the indexes only if health knows of some. An error must not hide the health.

@@ -40,6 +40,7 @@ var notFollowed = map[string]string{
 	"refused_connections": "The first step is to check a client program.",
 	"redis_hangups":       "The first step is to check the data of a client program.",
 	"busy_client":         "The first step is to look at the client's work.",
+	"too_many_groups":     "The first step is to look for abandoned groups. The next one is the last of group_behind.",
 	"unequal_replicas":    "The first step is to wait.",
 	"standby_clock":       "The first step is that of standby_behind. The next one sets a clock, and all programs of a run share one.",
 	"wrong_address":       "A run has no host names. TestHealthNamesAnAddressThatLeadsToAnotherNode in the package cluster does the step.",

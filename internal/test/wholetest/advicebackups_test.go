@@ -231,13 +231,19 @@ func interruptUndo(a *adviser) {
 
 func adviceAboutGroups() []adviceCase {
 	return single(
-		adviceCase{name: "the workers of a group have stopped", codes: []string{"group_behind"}, cause: stopWorkers, skips: []string{"If the group's positions"}},
-		adviceCase{name: "the positions of a group were deleted", codes: []string{"group_behind"}, cause: deletePositions},
-		adviceCase{name: "an entry of a group was restored", codes: []string{"group_stopped"}, cause: replaceEntry, skips: []string{"If the group's positions"}},
+		adviceCase{name: "the workers of a group have stopped", codes: []string{"group_behind"}, cause: stopWorkers},
+		adviceCase{name: "a group is abandoned", codes: []string{"group_behind"}, cause: abandonGroup, skips: []string{"Check that the group's workers"}},
+		adviceCase{name: "a backup has a missing entry", codes: []string{"group_stopped"}, cause: loseEntry},
+		adviceCase{
+			name: "an entry is gone for good", codes: []string{"group_stopped"}, cause: loseEntry,
+			skips: []string{"If a backup has", "If a journal has changed"},
+		},
 	)
 }
 
-var advisedGroup = client.Group{Journals: "j/", Positions: "at/", MaxLag: groupMaxLag, OnProblem: func(client.JournalProblem) {}}
+var advisedGroup = client.Group{
+	Journals: "j/", Positions: "at/", Effects: []string{"handled"}, MaxLag: groupMaxLag, OnProblem: func(client.JournalProblem) {},
+}
 
 // startWorker starts a worker that counts entries in the key "handled".
 func (a *adviser) startWorker() (stop func()) {
@@ -266,41 +272,33 @@ func stopWorkers(a *adviser) {
 	a.remedies["Start them if not"] = func() { a.run(a.startWorker()) }
 }
 
-func deletePositions(a *adviser) {
+func abandonGroup(a *adviser) {
+	stop := a.startWorker()
+	a.appendEntry()
+	stop()
+	a.remedies["will never run again"] = func() { a.must(a.at().admin.DeleteGroup(a.within(patience), advisedGroup.Positions)) }
+}
+
+// loseEntry deletes the second of three entries before the group has handled it.
+func loseEntry(a *adviser) {
 	c := a.at().admin
 	stop := a.startWorker()
 	a.appendEntry()
+	stop()
+	a.appendEntry()
+	a.appendEntry()
 	file, err := readAll(c.Backup(a.within(time.Minute), ""))
 	a.must(err)
-	a.appendEntry()
-	stop()
-	deletePrefix := func(prefix string) {
-		_, err := c.DeletePrefix(a.within(patience), prefix)
+	a.must(c.Delete(a.within(patience), client.EntryKey("j/{1}", 2)))
+	a.run(a.startWorker())
+	a.remedies["restore them"] = func() {
+		_, err := c.ImportBackup(a.within(time.Minute), bytes.NewReader(file), advisedGroup.Journals, "")
 		a.must(err)
 	}
-	deletePrefix(advisedGroup.Positions)
-	a.remedies["Start them if not"] = func() { a.run(a.startWorker()) }
-	a.remedies["Follow docs/roll-back-a-group.md"] = func() {
-		deletePrefix("handled")
-		for _, prefix := range []string{"handled", advisedGroup.Positions} {
-			_, err := c.ImportBackup(a.within(time.Minute), bytes.NewReader(file), prefix, "")
-			a.must(err)
-		}
-		a.run(a.startWorker())
-	}
-}
-
-// replaceEntry gives the entry at the group's position a new version, as a restore does.
-func replaceEntry(a *adviser) {
-	c := a.at().admin
-	a.run(a.startWorker())
-	a.appendEntry()
-	restored, err := c.Put(a.within(patience), client.EntryKey("j/{1}", 1), nil)
-	a.must(err)
-	a.appendEntry()
-	a.remedies["Resume the stopped journals"] = func() {
+	a.remedies["pass over them"] = func() {
 		status, err := c.JournalStatus(a.within(patience), advisedGroup, "{1}")
 		a.must(err)
-		a.must(c.Resume(a.within(patience), advisedGroup, status, client.JournalPosition{Number: 1, Version: restored.Version}))
+		a.must(c.Resume(a.within(patience), advisedGroup, status, client.JournalPosition{Number: 2}))
+		a.written["handled"] = "2"
 	}
 }
