@@ -67,6 +67,10 @@ var emptyFlags = map[string]struct {
 	"index drop":   {args: "x", refused: clientFlags + credentialFlags},
 	"group":        {},
 	"journal":      {},
+	"group rollback": {
+		args:    "p/ ARCHIVE --at=latest",
+		refused: "to-start at key-file effects prefix into keep-ttl accept-loss backup yes node" + credentialFlags,
+	},
 	"journal trim": {
 		args:    "j/{1} --keep=1 --positions=p/",
 		refused: "prefix before keep older-than stamp positions no-consumers dry-run json node" + credentialFlags,

@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"filippo.io/age"
-
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
@@ -24,6 +22,7 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/internal/test/archivetest"
 )
 
 // rollbackScene is a real node, because the fake one takes no backups.
@@ -176,9 +175,7 @@ func TestGroupRollback(t *testing.T) {
 
 // archive writes a new key, and an encrypted archive with the present state.
 func (s *rollbackScene) archive(dir, keyFile string) {
-	identity, err := age.GenerateX25519Identity()
-	s.must(err)
-	s.must(errors.Join(os.WriteFile(keyFile, []byte(identity.String()), 0o600), os.Mkdir(dir, 0o700)))
+	s.must(errors.Join(os.Rename(archivetest.New(s, s.TempDir(), "other", true).KeyFile, keyFile), os.Mkdir(dir, 0o700)))
 	key, err := archive.ReadKey(keyFile)
 	s.must(err)
 	to, err := target.Parse(dir, os.Getenv)

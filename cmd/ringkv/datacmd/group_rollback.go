@@ -9,13 +9,11 @@ import (
 	"math"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ringkv/ringkv/api/client"
-	"github.com/ringkv/ringkv/cmd/ringkv/archive"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/rollback"
 	"github.com/ringkv/ringkv/internal/keyformat"
@@ -101,7 +99,7 @@ func (a *app) groupRollbackCommand() *cobra.Command {
 // rollBackToFile keeps the file open, so that each pass reads the same backup, even if a job replaces it.
 func (a *app) rollBackToFile(ctx context.Context, c *client.Client, name string, f *rollbackFlags) error {
 	if info, err := os.Stat(name); name == cli.Stream || err == nil && !info.Mode().IsRegular() {
-		return &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("a rollback reads its backup several times, so it needs a file and no pipe")}
+		return &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("a rollback reads its backup again, so it needs a file and no pipe")}
 	}
 	file, err := os.Open(name)
 	if err != nil {
@@ -112,7 +110,9 @@ func (a *app) rollBackToFile(ctx context.Context, c *client.Client, name string,
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	f.setSource(string(header.Prefix), func(read func(io.Reader)) { read(io.NewSectionReader(file, 0, math.MaxInt64)) })
+	f.setSource(string(header.Prefix), func(read func(io.Reader) error) error {
+		return read(f.move.age(io.NewSectionReader(file, 0, math.MaxInt64)))
+	})
 	if err := a.Printf("backup taken %s\n", header.Created.Format(time.RFC3339)); err != nil {
 		return err
 	}
@@ -128,29 +128,21 @@ func (a *app) rollBackToArchive(cmd *cobra.Command, c *client.Client, name strin
 	if err := a.checkMoment(ctx, moment, a.Stdout); err != nil {
 		return err
 	}
-	f.setSource("", func(read func(io.Reader)) {
-		backup, w := io.Pipe()
-		var merging sync.WaitGroup
-		merging.Go(func() {
-			_, err := moment.Write(ctx, w, f.move.prefix, nil)
-			w.CloseWithError(err)
-		})
-		read(backup)
-		_ = backup.Close() // ends the merge
-		merging.Wait()
-	})
+	f.setSource("", func(read func(io.Reader) error) error { return f.move.checkMerged(ctx, moment, read) })
 	return a.rollBack(ctx, c, f)
 }
 
 // setSource takes a backup that has only the keys with a prefix.
-func (f *rollbackFlags) setSource(prefix string, withBackup func(read func(io.Reader))) {
-	m, into := f.move, cmp.Or(f.move.into, f.move.prefix)
-	f.Source = &rollback.Source{Prefix: into}
-	if rest, narrower := strings.CutPrefix(prefix, m.prefix); narrower {
+func (f *rollbackFlags) setSource(prefix string, readBackup func(func(io.Reader) error) error) {
+	f.Source = &rollback.Source{Prefix: cmp.Or(f.move.into, f.move.prefix)}
+	if rest, narrower := strings.CutPrefix(prefix, f.move.prefix); narrower {
 		f.Source.Prefix += rest
 	}
 	f.Source.Items = func(yield func(client.Item, error) bool) {
-		withBackup(func(backup io.Reader) { archive.Items(m.age(backup), m.prefix, into)(yield) })
+		_ = readBackup(func(backup io.Reader) error { // the items include any error of reading
+			f.move.items(backup)(yield)
+			return nil
+		})
 	}
 }
 
@@ -196,7 +188,8 @@ func describeRollback(p *rollback.Plan, backupPrefix, file string) string {
 	}
 	line(p.State == "", "creates the group; journals that began and were deleted since the source cannot be counted")
 	line(p.State == keyformat.RollingBack, "overrides a rollback that is not complete; only the backup of that one can undo it")
-	line(true, "sets the position in %s of %q, with %s to handle", cli.Counted(p.Count.Journals, "journal"), p.Journals, entries(p.Count.Again))
+	journals := cli.Counted(p.Count.Journals, "journal")
+	line(true, "sets the position in %s of %q, with %s to handle", journals, p.Journals, entries(p.Count.Again))
 	line(len(p.Effects) > 0, "replaces %s below %q by %d", cli.Counted(p.EffectKeys, "key"), p.Effects, p.SourceEffectKeys)
 	line(p.Count.Changed > 0, `stops %s as changed, until "ringkv group skip"`, cli.Counted(p.Count.Changed, "journal"))
 	line(p.Count.Lost > 0, "loses the effects of %s, which the journals no longer have", entries(p.Count.Lost))

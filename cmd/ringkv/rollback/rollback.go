@@ -127,7 +127,7 @@ func (p *Plan) readDefinition(ctx context.Context) error {
 	p.State, p.version = p.definition.State, it.Version
 	switch {
 	case p.definition.ID == "": // its workers would not wait
-		return refuse(`the group %q is still one of 0.9.0: adopt it first, by a new worker or by "ringkv group create" with --effects`, p.Positions)
+		return refuse(`the group %q is still one of 0.9.0: start a new worker, or run "ringkv group create" with --effects`, p.Positions)
 	case p.State == keyformat.Starting:
 		return refuse(`the group %q is being created: finish that with "ringkv group create"`, p.Positions)
 	case p.State == keyformat.Deleting:

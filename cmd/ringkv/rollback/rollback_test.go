@@ -428,7 +428,10 @@ func TestSourceBeforeTheAdoption(t *testing.T) {
 			s.Errorf("the position in a journal with an ID is %s", position)
 		}
 		delete(got, "{new}")
-		want := values{"{7}": "2@0", "{any}": "1@0", "{start}": "1@0", "{replaced}": "1@changed", "{low}": "2@changed", "{stopped}": "1@changed"}
+		want := values{
+			"{7}": "2@0", "{any}": "1@0", "{start}": "1@0",
+			"{replaced}": "1@changed", "{low}": "2@changed", "{stopped}": "1@changed",
+		}
 		if !maps.Equal(got, want) {
 			s.Errorf("the positions are %v, want %v", got, want)
 		}

@@ -90,7 +90,8 @@ func (p *Plan) write(ctx context.Context, opts []client.TxnOption, fill func(*wr
 }
 
 func (w *writer) put(it client.Item) error {
-	return w.add(it.Key, len(it.Value), func(t *client.Txn) { t.PutAs(it.Key, it.ContentType, it.Value, client.TTL(min(it.TTL, api.MaxTTL))) })
+	life := client.TTL(min(it.TTL, api.MaxTTL))
+	return w.add(it.Key, len(it.Value), func(t *client.Txn) { t.PutAs(it.Key, it.ContentType, it.Value, life) })
 }
 
 func (w *writer) delete(key string) error {
