@@ -148,7 +148,7 @@ func (t *retention) walk(ctx context.Context, source journalSource, work journal
 func (t *retention) inFolder(ctx context.Context, visit func(key string) error) error {
 	for _, positions := range t.opts.Positions { // if PREFIX has a typo, there is no journal whose work could refuse the group
 		for _, err := range t.c.Journals(ctx, client.Group{Journals: t.prefix, Positions: positions}) {
-			if err != nil {
+			if errors.Is(err, client.ErrInvalid) { // the work has better words for a missing permission
 				return err
 			}
 			break
