@@ -36,6 +36,7 @@ func TestDeleteJournal(t *testing.T) {
 		result  = client.DeleteJournalResult
 	)
 	deleted, old := result{Deleted: true, Entries: 600}, options{OlderThan: minute(601), Stamp: "at"}
+	recent := `{"at":"` + minute(601).Format(time.RFC3339) + `"}`
 	put := func(key, value string) *client.Txn { return managedTxn().Put(key, []byte(value)) }
 	position := func(text string) *client.Txn {
 		return managedTxn().PutAs("a/{1}", keyformat.TypePosition, []byte(text))
@@ -59,7 +60,7 @@ func TestDeleteJournal(t *testing.T) {
 		"old":            {opts: old, want: deleted},
 		"dry run":        {opts: options{DryRun: true}, want: deleted},
 		"recent":         {opts: options{OlderThan: minute(600), Stamp: "at"}, want: result{Active: true}},
-		"backdated":      {first: put(client.EntryKey(key, 9), `{"at":"`+minute(601).Format(time.RFC3339)+`"}`), opts: old, want: result{Active: true}},
+		"backdated":      {first: put(client.EntryKey(key, 9), recent), opts: old, want: result{Active: true}},
 		"unreadable":     {first: put(client.EntryKey(key, 9), `{"at":7}`), opts: old, err: client.ErrInvalid},
 		"unknown age":    {first: client.NewTxn().Delete(client.EntryKey(key, 600)), opts: old, err: client.ErrInvalid},
 		"not handled":    {first: position("599@0"), opts: options{Positions: []string{"b/"}}, want: result{HeldBy: "a/"}},

@@ -269,11 +269,13 @@ func TestDeleteJournalWithManyGroups(t *testing.T) {
 		for i := range 201 {
 			m.placeGroup(fmt.Sprintf("g%d/", i), "300@0")
 		}
-		if got, err := m.c.DeleteJournal(t.Context(), retained, client.DeleteJournalOptions{}); !errors.Is(err, client.ErrTooLarge) || got.Entries != 0 {
+		got, err := m.c.DeleteJournal(t.Context(), retained, client.DeleteJournalOptions{})
+		if !errors.Is(err, client.ErrTooLarge) || got.Entries != 0 {
 			t.Errorf("with 201 groups: %+v, %v", got, err)
 		}
 		m.commit(managedTxn().Delete("g200/group/journals"))
-		if got, err := m.c.DeleteJournal(t.Context(), retained, client.DeleteJournalOptions{}); !got.Deleted || m.number("g199/group/ended") != 300 {
+		got, err = m.c.DeleteJournal(t.Context(), retained, client.DeleteJournalOptions{})
+		if !got.Deleted || m.number("g199/group/ended") != 300 {
 			t.Errorf("with 200 groups: %+v, %v", got, err)
 		}
 	})

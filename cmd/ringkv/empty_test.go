@@ -50,7 +50,7 @@ var emptyFlags = map[string]struct {
 		args: "k v", emptyArgs: []int{1},
 		refused: "if-match if-exists if-absent ttl keep-ttl json" + clientFlags + credentialFlags, absent: "content-type content-encoding",
 	},
-	"delete": {args: "k", refused: "if-match if-exists prefix yes dry-run json" + clientFlags + credentialFlags},
+	"delete": {args: "k", refused: "if-match if-exists prefix journals yes dry-run json" + clientFlags + credentialFlags},
 	"touch":  {args: "k --no-ttl", refused: "ttl no-ttl json" + clientFlags + credentialFlags},
 	"txn":    {args: "--put=k=v", refused: "idempotency-key exactly-once literal-keys json" + stepFlags + clientFlags + credentialFlags, absent: "protocol"},
 	"import": {
@@ -75,6 +75,7 @@ var emptyFlags = map[string]struct {
 		args:    "j/{1} --keep=1 --positions=p/",
 		refused: "prefix before keep older-than stamp positions no-consumers dry-run json node" + credentialFlags,
 	},
+	"journal adopt": {args: "j/{1}", refused: "prefix undo yes json node" + credentialFlags},
 	"journal delete": {
 		args:    "j/{1} --positions=p/",
 		refused: "prefix older-than stamp positions no-consumers dry-run yes json node" + credentialFlags,

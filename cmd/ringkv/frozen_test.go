@@ -46,6 +46,7 @@ var asked = []struct {
 	{command: "journal list", args: "journal list none/ --positions at/"},
 	{command: "journal trim", args: "journal trim --prefix none/ --keep 1 --no-consumers"},
 	{command: "journal delete", args: "journal delete --prefix none/ --no-consumers --yes"},
+	{command: "journal adopt", args: "journal adopt --prefix none/"},
 	{command: "txn", args: "txn --put k=w", unsafe: true},
 	{command: "txn", args: "txn --exactly-once --put k=w"},
 	{command: "txn status", args: "txn status none", code: cli.ExitNotFound},

@@ -53,7 +53,7 @@ func (t *retention) addFlags(cmd *cobra.Command, prefixUsage, ageUsage string) {
 	flags.Var(singleFlag(&t.prefix, "PREFIX"), "prefix", prefixUsage)
 	flags.Var(timeFlag(&t.opts.OlderThan, parseOlderThan), "older-than", ageUsage+", such as 90d or 2030-01-31T00:00:00Z")
 	flags.StringVar(&t.opts.Stamp, "stamp", "", "with --older-than: the `NAME` of the member that has the time of an entry")
-	flags.StringArrayVar(&t.opts.Positions, "positions", nil, "refuse unless the group with its positions in this `FOLDER` consumes the journals")
+	flags.StringArrayVar(&t.opts.Positions, "positions", nil, "refuse unless the group with this `FOLDER` of positions consumes the journals")
 	flags.BoolVar(&t.opts.NoConsumers, "no-consumers", false, "refuse if a consumer group consumes the journals")
 	flags.BoolVar(&t.opts.DryRun, "dry-run", false, "only count")
 	flags.BoolVar(&t.AsJSON, "json", false, "print the result as JSON")
@@ -74,8 +74,6 @@ func checkKeyOrFolder(cmd *cobra.Command, args []string, prefix string) error {
 	switch {
 	case len(args)+countGiven(cmd, "prefix") != 1:
 		return errors.New("want either one KEY or --prefix PREFIX")
-	case len(args) == 0 && prefix == "":
-		return errors.New("--prefix is empty: give the folder of the journals, such as ledger/")
 	case len(args) == 1 && strings.HasSuffix(args[0], "/"):
 		return fmt.Errorf("%q is a folder: give a journal's key without the last \"/\", or the folder of journals with --prefix", args[0])
 	case strings.HasSuffix(prefix, "}"):
