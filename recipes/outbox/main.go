@@ -2,19 +2,18 @@
 //
 //	go run ./recipes/outbox order 4711      # stores an order, and a message about it
 //	go run ./recipes/outbox ship            # packs a parcel for each message until Ctrl-C; several may run
+//	go run ./recipes/outbox trim            # deletes the messages that are handled; run it from a scheduler
 //
 // The messages are a journal, to which the transaction of a change appends. Consume stores its position in the transaction of the
-// effect, on the condition of the old position. So no effect is lost or doubled, whichever process dies. If a message is lost or replaced,
-// shipping stops there: "ringkv journal list outbox/ --positions shipping/" says why, and "ringkv journal resume" continues.
+// effect, on the condition of the old position. So no effect is lost or doubled, whichever process dies. If a message is lost,
+// shipping stops there: "ringkv journal list outbox/ --positions shipping/" says so, and "ringkv group skip shipping/" continues.
 //
 // An effect outside the cluster, such as a mail, cannot join that transaction. Do it first, and let the receiver drop duplicates by the
 // id of the order. An entry's number is no such id: after a restore, the numbers of lost entries are used again.
 package main
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -22,11 +21,14 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 )
 
-const outbox = "outbox/{orders}"
+const (
+	usage  = "usage: outbox order NUMBER... | ship | trim"
+	outbox = "outbox/{orders}"
+)
 
 func main() {
-	if len(os.Args) < 2 || os.Args[1] != "order" && os.Args[1] != "ship" {
-		log.Fatal("usage: outbox order NUMBER... | ship")
+	if len(os.Args) < 2 {
+		log.Fatal(usage)
 	}
 	cfg, err := client.ConfigFromEnv()
 	if err != nil {
@@ -37,13 +39,21 @@ func main() {
 		log.Fatal(err)
 	}
 	ctx := context.Background()
-	if os.Args[1] == "ship" {
+	switch os.Args[1] {
+	case "order":
+		for _, number := range os.Args[2:] {
+			if err := order(ctx, c, number); err != nil {
+				log.Fatal(err)
+			}
+		}
+	case "ship":
 		log.Fatal(ship(ctx, c))
-	}
-	for _, number := range os.Args[2:] {
-		if err := order(ctx, c, number); err != nil {
+	case "trim":
+		if err := trim(ctx, c); err != nil {
 			log.Fatal(err)
 		}
+	default:
+		log.Fatal(usage)
 	}
 }
 
@@ -54,24 +64,21 @@ func order(ctx context.Context, c *client.Client, number string) error {
 	return err
 }
 
-// errOldPosition is returned when the group would ignore the position of an older consumer, and so ship an order again.
-var errOldPosition = errors.New("an older version of this recipe has left its position in shipping/position: " +
-	"move it to shipping/{orders}, as CHANGELOG.md says")
-
 // ship handles messages until ctx ends.
 func ship(ctx context.Context, c *client.Client) error {
-	if _, err := c.Get(ctx, "shipping/position"); !errors.Is(err, client.ErrNotFound) {
-		return cmp.Or(err, errOldPosition)
-	}
 	report := func(p client.JournalProblem) { log.Printf("outbox/%s: %s: %s", p.Name, p.Kind, p.Reason) }
-	return c.Consume(ctx, client.Group{Journals: "outbox/", Positions: "shipping/", OnProblem: report}, pack)
+	return c.Consume(ctx, client.Group{Journals: "outbox/", Positions: "shipping/", Effects: []string{"parcels/"}, OnProblem: report}, pack)
 }
 
-// pack packs the parcel of a message. It deletes the previous message, which suits an outbox with only one group. It keeps this one, by
-// which Consume notices a restore.
+// pack packs the parcel of a message.
 func pack(_ context.Context, tx *client.Tx, message client.GroupEntry) error {
 	fmt.Println("packing order", string(message.Value)) // may be printed twice, but only one transaction commits
 	tx.Add("parcels/"+string(message.Value), 1)
-	tx.Delete(client.EntryKey(message.Journal, message.Position.Number-1))
 	return nil
+}
+
+// trim keeps the last message, and those that any group still needs. Naming the group keeps all messages until it exists.
+func trim(ctx context.Context, c *client.Client) error {
+	_, err := c.Trim(ctx, outbox, client.TrimOptions{Keep: 1, Positions: []string{"shipping/"}})
+	return err
 }

@@ -14,51 +14,67 @@ import (
 	"github.com/ringkv/ringkv/api/client/clienttest"
 )
 
-const positionKey = "shipping/{orders}"
-
-// TestShipContinuesAtAChosenPosition has the positions that an operator may store after a restore or an upgrade.
-// "" stands for none.
-func TestShipContinuesAtAChosenPosition(t *testing.T) {
-	for position, want := range map[string]string{"": "a=1", "0.0": "a=1", "start": "a=1", "1.0": "b=1"} {
-		t.Run(position, func(t *testing.T) {
-			ctx, stop := context.WithCancelCause(t.Context())
-			c := withOrders(t, position)
-			parcels, err := c.Watch(ctx, "parcels/")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer parcels.Close()
-			shipped := make(chan struct{})
-			go func() {
-				defer close(shipped)
-				stop(ship(ctx, c))
-			}()
-			if _, err := parcels.Next(ctx); err != nil {
-				t.Error(err, context.Cause(ctx))
-			}
-			stop(nil)
-			<-shipped
-			if got := shippedOrders(t, c); !strings.HasPrefix(got, want) {
-				t.Errorf("got %q, want %q first", got, want)
-			}
-		})
+func TestTrimKeepsWhatIsNotShipped(t *testing.T) {
+	c := withOrders(t)
+	if err := trim(t.Context(), c); err == nil || messages(t, c) != 2 {
+		t.Fatalf("before the first worker: %v, and %d messages are left", err, messages(t, c))
+	}
+	shipUntil(t, c, "parcels/b")
+	for _, number := range []string{"c", "d"} {
+		if err := order(t.Context(), c, number); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := trim(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	shipUntil(t, c, "parcels/d")
+	if err := trim(t.Context(), c); err != nil || messages(t, c) != 1 || shippedOrders(t, c) != "a=1b=1c=1d=1" {
+		t.Errorf("got %v, %d messages, and the parcels %q", err, messages(t, c), shippedOrders(t, c))
 	}
 }
 
-func TestShipStopsAtALostOrChangedMessage(t *testing.T) {
-	first := client.EntryKey(outbox, 1)
-	for position, change := range map[string]*client.Txn{"": client.NewTxn().Delete(first), "1.999": client.NewTxn().Touch(first, 0)} {
-		c := withOrders(t, position)
-		if _, err := c.Transact(t.Context(), change); err != nil {
-			t.Fatal(err)
-		}
-		ctx, stop := context.WithCancelCause(t.Context())
-		log.SetOutput(stopAtLog(stop))
-		err := ship(ctx, c)
-		log.SetOutput(os.Stderr)
-		if logged := fmt.Sprint(context.Cause(ctx)); !strings.Contains(logged, "entry 1 ") || shippedOrders(t, c) != "" {
-			t.Errorf("at position %q: %v, with the log %q and the parcels %q", position, err, logged, shippedOrders(t, c))
-		}
+// shipUntil runs a worker until it has written a key.
+func shipUntil(t *testing.T, c *client.Client, key string) {
+	t.Helper()
+	ctx, stop := context.WithCancelCause(t.Context())
+	parcel, err := c.Watch(ctx, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer parcel.Close()
+	shipped := make(chan struct{})
+	go func() {
+		defer close(shipped)
+		stop(ship(ctx, c))
+	}()
+	if _, err := parcel.Next(ctx); err != nil {
+		t.Error(err, context.Cause(ctx))
+	}
+	stop(nil)
+	<-shipped
+}
+
+func messages(t *testing.T, c *client.Client) int {
+	t.Helper()
+	n, err := c.Count(t.Context(), outbox+"/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+func TestShipStopsAtALostMessage(t *testing.T) {
+	c := withOrders(t)
+	if err := c.Delete(t.Context(), client.EntryKey(outbox, 1)); err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancelCause(t.Context())
+	log.SetOutput(stopAtLog(stop))
+	err := ship(ctx, c)
+	log.SetOutput(os.Stderr)
+	if logged := fmt.Sprint(context.Cause(ctx)); !strings.Contains(logged, "entry 1 ") || shippedOrders(t, c) != "" {
+		t.Errorf("got %v, with the log %q and the parcels %q", err, logged, shippedOrders(t, c))
 	}
 }
 
@@ -72,13 +88,13 @@ func (stop stopAtLog) Write(line []byte) (int, error) {
 
 // The recipe of 0.6.0 has shipped order a, and has kept its message.
 func TestShipRefusesThePositionOfAnOlderRecipe(t *testing.T) {
-	c := withOrders(t, "")
+	c := withOrders(t)
 	if _, err := c.Put(t.Context(), "shipping/position", []byte("1.0")); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := ship(ctx, c); !errors.Is(err, errOldPosition) || shippedOrders(t, c) != "" {
+	if err := ship(ctx, c); !strings.Contains(fmt.Sprint(err), "ringkv group create") || shippedOrders(t, c) != "" {
 		t.Errorf("got %v, and the parcels %q", err, shippedOrders(t, c))
 	}
 }
@@ -95,8 +111,8 @@ func shippedOrders(t *testing.T, c *client.Client) (orders string) {
 	return orders
 }
 
-// withOrders returns the client of a cluster with the orders a and b and a stored position.
-func withOrders(t *testing.T, position string) *client.Client {
+// withOrders returns the client of a cluster with the orders a and b.
+func withOrders(t *testing.T) *client.Client {
 	t.Helper()
 	cluster := clienttest.New(1)
 	t.Cleanup(cluster.Close)
@@ -105,10 +121,7 @@ func withOrders(t *testing.T, position string) *client.Client {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
-	if position != "" {
-		_, err = c.Put(t.Context(), positionKey, []byte(position))
-	}
-	if err := errors.Join(err, order(t.Context(), c, "a"), order(t.Context(), c, "b")); err != nil {
+	if err := errors.Join(order(t.Context(), c, "a"), order(t.Context(), c, "b")); err != nil {
 		t.Fatal(err)
 	}
 	return c

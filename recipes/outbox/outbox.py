@@ -2,6 +2,7 @@
 
     python3 outbox.py order 4711        # stores an order, and a message about it
     python3 outbox.py ship              # packs a parcel for each message until Ctrl-C; several may run
+    python3 outbox.py trim              # deletes the messages that are handled; run it from a scheduler
 
 The messages are a journal, to which the transaction of a change appends. consume stores the position in the transaction of the
 effect. So no effect is lost or doubled, whichever process dies. "ringkv journal list outbox/ --positions shipping/" shows the backlog.
@@ -23,8 +24,8 @@ def order(kv: ringkv.Client, number: str) -> None:
 
 
 def pack(tx: ringkv.Tx, message: ringkv.GroupEntry) -> None:
-    """Packs the parcel of a message. It deletes the previous message, but keeps this one, by which the group notices a restore."""
-    tx.add("parcels/" + message.text, 1).delete(f"{message.journal}/{message.number - 1:019}")
+    """Packs the parcel of a message."""
+    tx.add("parcels/" + message.text, 1)
     print("packing order", message.text, flush=True)  # may be printed twice, but only one transaction commits
 
 
@@ -34,7 +35,6 @@ if __name__ == "__main__":
             for argument in sys.argv[2:]:
                 order(client, argument)
         elif sys.argv[1] == "ship":
-            if client.exists("shipping/position"):  # the last message would be shipped twice
-                sys.exit("an older version of this recipe has left its position in shipping/position: "
-                         "move it to shipping/{orders}, as CHANGELOG.md says")
-            client.consume(journals="outbox/", positions="shipping/", handle=pack)
+            client.consume(journals="outbox/", positions="shipping/", effects=["parcels/"], handle=pack)
+        elif sys.argv[1] == "trim":  # naming the group keeps all messages until it exists
+            client.trim(OUTBOX, keep=1, positions=["shipping/"])

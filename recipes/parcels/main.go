@@ -111,7 +111,8 @@ func parseTime(text string) (time.Time, error) {
 // notify handles events until ctx ends. A line may be printed twice, so its receiver drops duplicates by the number and the id.
 // The count is part of the transaction, and so is exact.
 func notify(ctx context.Context, s carrier, out io.Writer) error {
-	group := client.Group{Journals: journals, Positions: positions, MaxLag: time.Minute} // health warns if an event waits longer
+	const maxLag = time.Minute // health warns if an event waits longer
+	group := client.Group{Journals: journals, Positions: positions, Effects: []string{notices}, MaxLag: maxLag}
 	return s.c.Consume(ctx, group, func(_ context.Context, tx *client.Tx, entry client.GroupEntry) error {
 		var e event
 		if err := json.Unmarshal(entry.Value, &e); err != nil {

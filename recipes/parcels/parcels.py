@@ -207,7 +207,7 @@ def run(kv: ringkv.Client, command: str = "", *args: str) -> None:
         ("show", 1): lambda: show(existing(kv, *args)),
         ("depot", 2): lambda: search(kv, "parcels-by-depot", equal=args),
         ("customer", 1): lambda: search(kv, "parcels-by-customer", equal=args, reverse=True),
-        ("notify", 0): lambda: kv.consume(journals=JOURNALS, positions=POSITIONS, handle=notify, max_lag=MAX_LAG),
+        ("notify", 0): lambda: kv.consume(journals=JOURNALS, positions=POSITIONS, effects=[NOTICES], handle=notify, max_lag=MAX_LAG),
         ("sweep", 1): lambda: sweep_for_ever(kv, *args),
     }
     if not all(arg and not re.search("[\ud800-\udfff]", arg) for arg in args):
