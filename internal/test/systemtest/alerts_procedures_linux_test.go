@@ -157,6 +157,7 @@ func (w *alertWatch) delayArchive(c *client.Client) {
 func (w *alertWatch) delayGroup() {
 	t, n1 := w.f.T, w.f.Nodes[0]
 	t.Helper()
+	w.f.Ringkv("group", "create", "at/", "--journals", "ledger/", "--from", "first", "--yes")
 	report := func(body string) {
 		w.f.Within(fleet.Patience, "the report of a consumer group", func() bool {
 			r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, n1.URL("/v1/consumer-groups?positions=at/"), strings.NewReader(body))

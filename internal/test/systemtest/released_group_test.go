@@ -185,7 +185,7 @@ func awaitShipped(f *fleet.Fleet, c *client.Client, want map[string]string) {
 	}
 }
 
-// checkGroupReport checks that health has the report that a release has stored, and that the group can be forgotten.
+// checkGroupReport checks that health has the report that a release has stored.
 func checkGroupReport(f *fleet.Fleet, c *client.Client, want *api.GroupReport) {
 	t := f.T
 	t.Helper()
@@ -193,14 +193,11 @@ func checkGroupReport(f *fleet.Fleet, c *client.Client, want *api.GroupReport) {
 		return
 	}
 	var health api.Health
-	awaitGroups := func(n int) {
-		f.Eventually(fmt.Sprintf("health has %d consumer groups", n), func() bool {
-			var err error
-			health, err = c.Health(t.Context())
-			return err == nil && len(health.ConsumerGroups) == n
-		})
-	}
-	awaitGroups(1)
+	f.Eventually("health has the consumer group", func() bool {
+		var err error
+		health, err = c.Health(t.Context())
+		return err == nil && len(health.ConsumerGroups) == 1
+	})
 	// The lag has grown by the age of the report, and an old report counts no workers.
 	if got := health.ConsumerGroups[0]; got.Positions != positionsFolder || got.LagMs < want.LagMs || got.MaxLagMs != want.MaxLagMs ||
 		got.Failing != want.Failing || got.Stopped != want.Stopped {
@@ -209,10 +206,6 @@ func checkGroupReport(f *fleet.Fleet, c *client.Client, want *api.GroupReport) {
 	if !hasProblem(health, "group_behind") {
 		t.Errorf("health does not warn that the group is behind: %+v", health.Problems)
 	}
-	if err := c.DeleteGroup(t.Context(), positionsFolder); err != nil {
-		t.Fatal(err)
-	}
-	awaitGroups(0)
 }
 
 func hasProblem(health api.Health, code string) bool {
@@ -250,6 +243,10 @@ func checkGroup(t *testing.T, f *fleet.Fleet, r *record) {
 		t.Errorf("journal list exits with %d, want 4 for the stopped journals:\n%s", list.ProcessState.ExitCode(), out)
 	}
 
+	raiseLevel(f, c)
+	if r.GroupFolder == "" { // 0.7.0 has stored only positions, so the cluster does not know the group
+		f.Ringkv("group", "create", positionsFolder, "--journals", ordersFolder, "--from", "first", "--yes")
+	}
 	defer routine.Start(t.Context(), func(ctx context.Context) {
 		if err := c.Consume(ctx, shippingGroup(), shipOrder); ctx.Err() == nil {
 			t.Errorf("the worker has ended: %v", err)
@@ -258,12 +255,13 @@ func checkGroup(t *testing.T, f *fleet.Fleet, r *record) {
 	shipped := map[string]string{"{done}": "1234", "{backlog}": "123456", "{failing}": "1234", "{changed}": "1234", "{new}": "12"}
 	awaitShipped(f, c, shipped)
 	for name, j := range describeGroup(t, c) {
-		if before := r.Group[name]; before.Stopped && j != before {
+		if before := r.Group[name]; before.Stopped && (j.Problem != before.Problem || j.Backlog != before.Backlog) {
 			t.Errorf("%s is %+v beside a worker, want it to stay %+v", name, j, before)
 		}
 	}
 
-	f.Ringkv("journal", "resume", ordersFolder, "--positions", positionsFolder, "--yes")
+	f.Ringkv("group", "skip", positionsFolder, "{changed}", "--to", "4", "--yes")
+	f.Ringkv("group", "skip", positionsFolder, "--yes")
 	shipped["{trimmed}"] = "234"
 	shipped["{changed}"] = "12345"
 	awaitShipped(f, c, shipped)

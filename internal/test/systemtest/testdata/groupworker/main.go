@@ -25,7 +25,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	g := client.Group{Journals: "ledger/", Positions: "at/", Takeover: 6 * time.Second}
+	g := client.Group{Journals: "ledger/", Positions: "at/", Effects: []string{"chain/", "share/"}, Takeover: 6 * time.Second}
 	if len(os.Args) > 1 {
 		g.MaxLag, _ = time.ParseDuration(os.Args[1] + "s")
 	}

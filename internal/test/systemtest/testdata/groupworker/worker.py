@@ -22,4 +22,4 @@ def handle(tx: ringkv.Tx, entry: ringkv.GroupEntry) -> None:
 
 signal.signal(signal.SIGTERM, lambda *_: stop.set())
 max_lag = float(sys.argv[1]) if len(sys.argv) > 1 else None
-kv.consume(journals="ledger/", positions="at/", handle=handle, takeover=6, max_lag=max_lag, stop=stop)
+kv.consume(journals="ledger/", positions="at/", effects=["chain/", "share/"], handle=handle, takeover=6, max_lag=max_lag, stop=stop)
