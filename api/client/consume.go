@@ -151,7 +151,7 @@ func (w *worker) define(ctx context.Context) error {
 		d, err = w.c.readDefinition(ctx, &w.group)
 	}
 	if err == nil && d.ID == "" {
-		err = w.outlastScan(ctx, new(time.Now()), func(ctx context.Context) (err error) {
+		err = outlastScan(ctx, new(time.Now()), w.report, func(ctx context.Context) (err error) {
 			d, err = w.c.defineGroup(ctx, &w.group, true)
 			return err
 		})
@@ -212,11 +212,6 @@ func (w *worker) report(p JournalProblem) {
 	defer w.reporting.Unlock()
 	w.reported[problemKey{p.Name, p.Kind}] = true
 	w.group.OnProblem(p)
-}
-
-// reportForAll reports a problem that concerns no single journal.
-func (w *worker) reportForAll(cause error) {
-	w.report(JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause})
 }
 
 // reportOnce reports a problem that every append to its journal would otherwise repeat.

@@ -36,17 +36,15 @@ func (m *market) distantClient(handled func(http.ResponseWriter, *http.Request) 
 	return newClient(m.t, client.Config{Nodes: []string{proxy.addr()}, Direct: true})
 }
 
-// The oldest entry expires between the worker's listing and its commit. The function is ten times as fast as the appends.
-func TestGroupBeginsAtWhatIsLeftWhileEntriesExpire(t *testing.T) {
+// The oldest entry expires between any two requests of the worker. The function is ten times as fast as the appends.
+func TestGroupBeginsFromNowWhileEntriesExpire(t *testing.T) {
 	tier.Long(t)
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
 		m.keepAppending(client.TTL(5 * time.Second))
 		time.Sleep(6 * time.Second)
-		g := pointsGroup
-		g.FromFirstLeft = true
 		var calls atomic.Int64
-		m.start(m.distantClient(nil), g, func(_ context.Context, tx *client.Tx, e client.GroupEntry) error {
+		m.start(m.distantClient(nil), fromNowGroup(), func(_ context.Context, tx *client.Tx, e client.GroupEntry) error {
 			calls.Add(1)
 			time.Sleep(2 * time.Millisecond)
 			tx.Add("points/"+e.Name, 1)

@@ -12,7 +12,7 @@ const definitionInterval = 3 * time.Second
 // new entries need no scan once the group is active.
 func (w *worker) followDefinition(ctx context.Context) error {
 	for reported := time.Now(); ; {
-		d, err := w.c.activateGroup(ctx, &w.group, w.memberTTL())
+		d, err := w.c.activateGroup(ctx, &w.group, w.memberTTL(), w.report)
 		if err != nil {
 			return err
 		}
@@ -25,7 +25,7 @@ func (w *worker) followDefinition(ctx context.Context) error {
 			pause, reported = definitionInterval, time.Now()
 		case time.Since(reported) >= stallTime:
 			reported = time.Now()
-			w.reportForAll(d.whyNotActive(w.group.Positions))
+			w.report(problemOfAll(d.whyNotActive(w.group.Positions)))
 		}
 		select {
 		case <-time.After(pause):

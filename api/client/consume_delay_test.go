@@ -13,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -91,12 +92,13 @@ func TestScanContinuesAfterAnError(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
 		for i := range 3 {
-			empty := client.NewTxn()
+			empty := client.NewTxn(client.Managed())
 			for j := range 500 {
-				empty.Put(fmt.Sprintf("ledger/{%d-%d}", i, j), []byte("0"))
+				empty.PutAs(fmt.Sprintf("ledger/{%d-%d}", i, j), keyformat.AdoptedID.CounterType(), []byte("0"))
 			}
 			m.commit(empty)
 		}
+		m.create(pointsGroup)
 		m.append("{last}", 1)
 		m.cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
 			refused := r.URL.Query().Has(api.QueryCursor)

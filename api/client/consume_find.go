@@ -142,16 +142,16 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 		advanced = time.Now()
 		return nil
 	}
-	return w.outlastScan(ctx, &advanced, s.run)
+	return outlastScan(ctx, &advanced, w.report, s.run)
 }
 
 // outlastScan is outlast. It reports the error once stallTime has passed since the scan has last advanced.
-func (w *worker) outlastScan(ctx context.Context, advanced *time.Time, scan func(context.Context) error) error {
+func outlastScan(ctx context.Context, advanced *time.Time, report func(JournalProblem), scan func(context.Context) error) error {
 	return outlast(ctx, func(ctx context.Context) error {
 		err := scan(ctx)
 		if mayPass(err) && ctx.Err() == nil && time.Since(*advanced) >= stallTime {
 			*advanced = time.Now()
-			w.reportForAll(fmt.Errorf("the scan for journals keeps failing: %w", err))
+			report(problemOfAll(fmt.Errorf("the scan for journals keeps failing: %w", err)))
 		}
 		return err
 	})

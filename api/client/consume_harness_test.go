@@ -17,7 +17,7 @@ import (
 	"github.com/ringkv/ringkv/api/client/clienttest"
 )
 
-var pointsGroup = client.Group{Journals: "ledger/", Positions: "points/at/"}
+var pointsGroup = client.Group{Journals: "ledger/", Positions: "points/at/", Effects: []string{"points/"}}
 
 type entryFunc = func(context.Context, *client.Tx, client.GroupEntry) error
 
@@ -172,6 +172,31 @@ func firstLeftGroup() client.Group {
 	g := pointsGroup
 	g.FromFirstLeft = true
 	return g
+}
+
+// create creates the group without a worker.
+func (m *market) create(g client.Group) {
+	m.t.Helper()
+	if err := m.c.CreateGroup(m.t.Context(), g); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// setCounter changes the number of a counter, and keeps its id, as the loss of recent writes would.
+func (m *market) setCounter(name string, number int64) {
+	m.t.Helper()
+	m.commit(client.NewTxn(client.Managed()).Add("ledger/"+name, number-m.number("ledger/"+name)))
+}
+
+// wantStored compares the beginnings of keys' values; "" stands for an absent key.
+func (m *market) wantStored(want map[string]string) {
+	m.t.Helper()
+	for key, start := range want {
+		item, err := m.c.Get(m.t.Context(), key)
+		if (start == "") != errors.Is(err, client.ErrNotFound) || !bytes.HasPrefix(item.Value, []byte(start)) {
+			m.t.Errorf("%s is %q, %v; want %q", key, item.Value, err, start)
+		}
+	}
 }
 
 // peekBody returns the body of a request, and leaves it for the node.

@@ -16,6 +16,11 @@ func (t *turn) problem(kind ProblemKind, cause error) JournalProblem {
 	return JournalProblem{Name: t.due.name, Kind: kind, Reason: reasonOf(cause), Err: cause}
 }
 
+// problemOfAll returns a problem that concerns no single journal.
+func problemOfAll(cause error) JournalProblem {
+	return JournalProblem{Kind: ProblemFailing, Reason: reasonOf(cause), Err: cause}
+}
+
 // reasonOf returns the first line of an error, for operators.
 func reasonOf(err error) string {
 	if trimmed, ok := errors.AsType[*TrimmedError](err); ok {

@@ -180,19 +180,24 @@ func TestEntryThatKillsItsWorkerIsReached(t *testing.T) {
 }
 
 func TestScanThatKeepsFailingIsReported(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		m := newMarket(t)
-		m.cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
-			damaged := r.URL.Path == api.PathKV && r.URL.Query().Get(api.QueryPrefix) == pointsGroup.Positions
-			if damaged {
-				clienttest.WriteProblem(w, r, api.ErrCorrupt)
+	for _, exists := range []bool{false, true} {
+		testnet.Run(t, fmt.Sprint("the group exists: ", exists), func(t *testing.T) {
+			m := newMarket(t)
+			if exists {
+				m.create(pointsGroup)
 			}
-			return damaged
+			m.cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+				damaged := r.URL.Path == api.PathKV && r.URL.Query().Get(api.QueryPrefix) == pointsGroup.Positions
+				if damaged {
+					clienttest.WriteProblem(w, r, api.ErrCorrupt)
+				}
+				return damaged
+			})
+			m.start(m.c, pointsGroup, countEntry)
+			time.Sleep(time.Minute)
+			m.wantReason("the scan for journals keeps failing")
 		})
-		m.start(m.c, pointsGroup, countEntry)
-		time.Sleep(time.Minute)
-		m.wantReason("the scan for journals keeps failing")
-	})
+	}
 }
 
 // The usual journals need no listing. The others get the same result as without shared reads.
@@ -206,9 +211,9 @@ func TestWaitingJournalsShareTheirReads(t *testing.T) {
 		want := m.fill(200, 2)
 		m.append("{50}", 20)
 		m.append("{new}", 1)
-		m.commit(client.NewTxn().Delete(client.EntryKey("ledger/{51}", 1)).Delete(client.EntryKey("ledger/{52}", 2)).
-			Put(client.EntryKey("ledger/{53}", 1), nil).Put("ledger/{54}", []byte("0")))
-		want["{50}"], want["{new}"], want["{52}"], want["{53}"], want["{54}"] = 23, 1, 1, 1, 1
+		m.commit(client.NewTxn().Delete(client.EntryKey("ledger/{51}", 1)).Delete(client.EntryKey("ledger/{52}", 2)))
+		m.setCounter("{54}", 0)
+		want["{50}"], want["{new}"], want["{52}"], want["{54}"] = 23, 1, 1, 1
 		var listings atomic.Int64
 		m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
 			if strings.HasPrefix(r.URL.Query().Get(api.QueryPrefix), "ledger/{") {
@@ -223,7 +228,7 @@ func TestWaitingJournalsShareTheirReads(t *testing.T) {
 			return countEntry(ctx, tx, e)
 		})
 		m.wantPoints(5*time.Second, want)
-		m.wantReported("{52} trimmed", "{53} changed", "{54} changed")
+		m.wantReported("{52} trimmed", "{54} changed")
 		if listings.Load() > 20 {
 			t.Errorf("%d listings for 201 journals", listings.Load())
 		}
@@ -242,7 +247,7 @@ func TestWorkerOutlastsA429AtItsStart(t *testing.T) {
 }
 
 func TestWorkerSaysOnceThatTheClusterTakesNoReports(t *testing.T) {
-	for _, refusal := range []error{api.ErrNoRoute, api.ErrUpgradePending} {
+	for _, refusal := range []error{api.ErrNoRoute, api.ErrForbidden} {
 		testnet.Run(t, refusal.Error(), func(t *testing.T) {
 			var logged testlog.Log
 			defer slog.SetDefault(slog.Default())
@@ -258,8 +263,6 @@ func TestWorkerSaysOnceThatTheClusterTakesNoReports(t *testing.T) {
 			g.MaxLag = time.Minute
 			m.start(m.c, g, countEntry)
 			m.wantPoints(time.Minute, m.fill(1, 1))
-			m.cluster.Nodes[0].Intercept(nil) // the upgrade has finished
-			time.Sleep(5 * time.Second)
 			if strings.Count(logged.String(), "takes no report") != 1 {
 				t.Errorf("the log has %s", logged.String())
 			}

@@ -18,21 +18,15 @@ import (
 	"github.com/ringkv/ringkv/internal/test/tier"
 )
 
-// Somebody erases a name from the last entry. The counter and the position then still agree.
-func TestNewWorkerFindsAStopAtTheLastEntry(t *testing.T) {
+// Somebody erases a name from the last entry. Only the journal's id identifies it, so that stops no group.
+func TestEntryAtThePositionMayBeWrittenAgain(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
-		stop := m.start(m.c, pointsGroup, countEntry)
+		m.start(m.c, pointsGroup, countEntry)
 		m.wantPoints(time.Second, m.fill(1, 2))
 		m.commit(client.NewTxn().Put(client.EntryKey("ledger/{0}", 2), []byte("erased")))
-		time.Sleep(time.Second)
-		stop()
-		m.wantReported("{0} changed")
-
-		m.start(m.c, pointsGroup, countEntry)
-		time.Sleep(time.Minute)
-		m.wantListed("{0} changed")
-		m.wantReported("{0} changed")
+		m.wantPoints(time.Second, m.fill(1, 1))
+		m.wantReported()
 	})
 }
 

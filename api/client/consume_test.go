@@ -118,7 +118,8 @@ func TestProblemsAreContained(t *testing.T) {
 		stop := m.start(m.c, pointsGroup, fn)
 		time.Sleep(time.Second)
 		stop()
-		m.commit(client.NewTxn().Put(client.EntryKey("ledger/{changed}", 3), []byte("3")))
+		m.commit(client.NewTxn(client.Managed()).DeleteRange(client.Range{Prefix: "ledger/{changed}"}))
+		m.append("{changed}", 3)
 		for _, name := range []string{"{changed}", "{failing}", "{fine}", "{panics}", "{trimmed}"} {
 			m.append(name, 5)
 		}
@@ -147,8 +148,9 @@ func TestProblemsAreContained(t *testing.T) {
 		m.resume("{panics}", 3)
 		m.resume("{trimmed}", 1)
 		m.wantPoints(100*time.Millisecond, map[string]int64{"{changed}": 8, "{failing}": 105, "{panics}": 5, "{trimmed}": 105})
+		m.wantStored(map[string]string{"points/at/group/ended": "3"}) // the entries of the first {changed}
 		m.wantListed("{changed} 0", "{failing} 0", "{fine} 0", "{panics} 0", "{trimmed} 0")
-		if err := m.c.Resume(t.Context(), pointsGroup, status, client.JournalStart()); !errors.Is(err, client.ErrConditionFailed) {
+		if err := m.c.Resume(t.Context(), pointsGroup, status, client.JournalPosition{Number: 3}); !errors.Is(err, client.ErrConditionFailed) {
 			t.Errorf("Resume with an old status returned %v", err)
 		}
 	})
@@ -173,24 +175,81 @@ func TestFailureThatPassesLeavesNoProblem(t *testing.T) {
 	})
 }
 
-// The position accepts any version, so only the stored stop shows that entries 1 to 3 are new.
-func TestJournalThatStartsAgainStaysStopped(t *testing.T) {
+// The journal keeps its id, so only the stored stop shows that entries 2 and 3 are new.
+func TestJournalThatReachesThePositionAgainStaysStopped(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.start(m.c, pointsGroup, countEntry)
+		m.wantPoints(time.Second, m.fill(1, 3))
+		m.commit(client.NewTxn().Delete(client.EntryKey("ledger/{0}", 2)).Delete(client.EntryKey("ledger/{0}", 3)))
+		m.setCounter("{0}", 1)
+		time.Sleep(time.Second)
+		m.append("{0}", 4)
+		m.wantPoints(time.Minute, map[string]int64{"{0}": 3})
+		m.wantReported("{0} changed")
+		m.wantListed("{0} changed")
+		m.resume("{0}", 1)
+		m.wantPoints(time.Second, map[string]int64{"{0}": 5})
+	})
+}
+
+func TestPositionWhoseCounterIsAbsentCanBeRemoved(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.start(m.c, pointsGroup, countEntry)
+		m.wantPoints(time.Second, m.fill(1, 3))
+		m.commit(client.NewTxn(client.Managed()).DeleteRange(client.Range{Prefix: "ledger/{0}"}))
+		time.Sleep(time.Second)
+		m.wantReported("{0} changed")
+		m.resume("{0}", 0)
+		m.wantListed()
+		m.wantStored(map[string]string{"points/at/group/ended": "3", "points/at/problems/{0}": ""})
+		m.wantPoints(time.Second, m.fill(1, 2))
+	})
+}
+
+func TestResumeRefusesToRepeatOrToSkipAhead(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.start(m.c, pointsGroup, countEntry)
+		m.wantPoints(time.Second, m.fill(1, 3))
+		for number, want := range map[int64]string{2: "group rollback", 4: "from 0 to 3", -1: "from 0 to 3"} {
+			err := m.c.Resume(t.Context(), pointsGroup, m.status("{0}"), client.JournalPosition{Number: number})
+			wantError(t, err, client.ErrInvalid, want)
+		}
+		m.wantStored(map[string]string{"points/at/{0}": "3@"})
+	})
+}
+
+func TestTrimmedJournalContinuesWhenItsEntryIsBack(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
 		m.append("{1}", 3)
-		m.resume("{1}", 3)
+		m.commit(client.NewTxn().Delete(client.EntryKey("ledger/{1}", 2)))
 		m.start(m.c, pointsGroup, countEntry)
+		m.wantPoints(time.Minute, map[string]int64{"{1}": 1})
+		m.wantListed("{1} trimmed")
+		m.commit(client.NewTxn().Put(client.EntryKey("ledger/{1}", 2), nil))
+		m.wantPoints(time.Second, map[string]int64{"{1}": 3})
+		m.wantListed("{1} 0")
+	})
+}
+
+// The journal is deleted, and begins again, while the function runs for its first entry.
+func TestCommitWithoutAPositionRequiresTheSameJournal(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.start(m.c, pointsGroup, func(_ context.Context, tx *client.Tx, e client.GroupEntry) error {
+			time.Sleep(2 * time.Second)
+			tx.Add("points/"+string(e.Value), 1)
+			return nil
+		})
 		time.Sleep(time.Second)
-		m.commit(client.NewTxn().DeleteRange(client.Range{Prefix: "ledger/{1}"}))
+		m.commit(client.NewTxn().Append("ledger/{1}", []byte("old")))
 		time.Sleep(time.Second)
-		m.wantListed("{1} changed")
-		m.append("{1}", 5)
-		m.wantPoints(time.Hour, map[string]int64{"{1}": 3})
-		m.wantReported("{1} changed")
-		_, err := m.c.Trim(t.Context(), "ledger/{1}", client.TrimOptions{Keep: 1, Positions: []string{"points/at/"}})
-		if !errors.Is(err, client.ErrJournalChanged) {
-			t.Errorf("Trim returned %v", err)
-		}
+		m.commit(client.NewTxn(client.Managed()).DeleteRange(client.Range{Prefix: "ledger/{1}"}))
+		m.commit(client.NewTxn().Append("ledger/{1}", []byte("new")))
+		m.wantPoints(time.Minute, map[string]int64{"old": 0, "new": 1})
 	})
 }
 
@@ -199,31 +258,39 @@ func TestGroupThatBeginsAtWhatIsLeft(t *testing.T) {
 		m := newMarket(t)
 		m.fill(2, 5)
 		m.commit(client.NewTxn().DeleteFirst(client.Range{Prefix: "ledger/{0}/"}, 2).DeleteFirst(client.Range{Prefix: "ledger/{1}/"}, 2))
+		g := firstLeftGroup()
+		m.create(g)
 		m.commit(client.NewTxn().Put("points/{0}", []byte("2"))) // so entry 3 of {1} fails
-		g := pointsGroup
-		g.FromFirstLeft = true
 		m.start(m.c, g, countEntry)
 		m.wantPoints(time.Second, map[string]int64{"{0}": 5})
 		m.commit(client.NewTxn().Delete(client.EntryKey("ledger/{1}", 3)))
 		time.Sleep(time.Minute)
-		m.wantListed("{0} 0", "{1} trimmed")
+		m.commit(client.NewTxn().Append("ledger/{later}", nil).Append("ledger/{later}", nil).Delete(client.EntryKey("ledger/{later}", 1)))
+		time.Sleep(time.Second)
+		m.wantListed("{0} 0", "{1} trimmed", "{later} trimmed")
 	})
 }
 
 func TestWhatIsNoJournalIsReported(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
+		m.create(pointsGroup)
 		m.fill(2, 1)
+		m.commit(client.NewTxn().Put("ledger/{balance}", []byte("500")))
 		m.commit(client.NewTxn().Put("ledger/README", nil).Put("ledger/{text}", []byte("x")).Append("ledger/eu/{1}", nil).
 			Append("ledger/{2}/eur", nil).Put("points/at/{1}", []byte("soon")).Put("points/at/notes", nil))
 		m.start(m.c, pointsGroup, countEntry)
 		m.wantPoints(time.Second, map[string]int64{"{0}": 1, "{1}": 0})
-		m.wantListed("README invalid", "eu/ invalid", "{0} 0", "{1} invalid", "{2}/ invalid", "{text} invalid")
-		m.wantReported("README invalid", "eu/ invalid", "{1} invalid", "{2}/ invalid", "{text} invalid")
+		m.wantListed("README invalid", "eu/ invalid", "{0} 0", "{1} invalid", "{2}/ invalid", "{balance} invalid", "{text} invalid")
+		m.wantReported("README invalid", "eu/ invalid", "{1} invalid", "{2}/ invalid", "{balance} invalid", "{text} invalid")
 
 		m.commit(client.NewTxn().Put("ledger/NOTES", nil).Append("ledger/{0}/usd", nil).Put("ledger/README", nil))
 		time.Sleep(time.Second)
 		m.wantReported("NOTES invalid", "{0}/ invalid")
+		m.append("{3}", 1)
+		m.commit(client.NewTxn().Append("ledger/{3}/refunds", nil))
+		time.Sleep(time.Second)
+		m.wantReason(`"ledger/{3}/refunds" belongs to no journal`)
 	})
 }
 
@@ -235,6 +302,11 @@ func TestConsumeRefusesBadInput(t *testing.T) {
 		`positions is "at": it`:     {Journals: "ledger/", Positions: "at"},
 		"one folder deeper":         {Journals: "ledger/", Positions: "at/"},
 		"MaxLag is 14s: must be":    {Journals: "a/", Positions: "at/", MaxLag: 14 * time.Second},
+		"exclude each other":        {Journals: "a/", Positions: "at/", FromNow: true, FromFirstLeft: true},
+		`prefix "" is empty`:        {Journals: "a/", Positions: "at/", Effects: []string{""}},
+		"within the group's":        {Journals: "a/", Positions: "at/", Effects: []string{"at/sum/"}},
+		"must be UTF-8":             {Journals: "a\xff/", Positions: "at/"},
+		`no folder ".."`:            {Journals: "a/", Positions: "at/x/", Effects: []string{"at/../b/"}},
 		"Concurrency is -1":         {Journals: "a/", Positions: "at/", Concurrency: -1},
 		"Takeover is 15ns: must be": {Journals: "a/", Positions: "at/", Takeover: 15},
 	} {
@@ -250,16 +322,6 @@ func TestConsumeRefusesBadInput(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestFunctionMustNotWriteThePosition(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		m := newMarket(t)
-		m.append("{1}", 1)
-		m.start(m.c, client.Group{Journals: "ledger/", Positions: "points/"}, countEntry)
-		time.Sleep(time.Second)
-		m.wantReported("{1} failing")
-	})
 }
 
 func TestLongBacklogsDelayNoOtherJournal(t *testing.T) {
@@ -322,7 +384,7 @@ func TestWorkersAtTheSameJournalCostOnlyTime(t *testing.T) {
 				return countEntry(ctx, tx, e)
 			})
 		}
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(1100 * time.Millisecond) // two of them wait for the creation
 		m.cluster.Advance(time.Minute)
 		m.wantPoints(time.Minute, m.fill(3, 50))
 		if runs.Load() <= 150 {

@@ -83,7 +83,11 @@ var steps = map[string]step{
 		return expect(err, api.ErrNotFound)
 	}},
 	"Resume": {call: func(ctx context.Context, c *client.Client) error {
-		return c.Resume(ctx, pointsGroup, client.JournalStatus{Name: "{1}"}, client.JournalStart())
+		unknown := client.Group{Journals: "a/", Positions: "b/"}
+		return expect(c.Resume(ctx, unknown, client.JournalStatus{Name: "{1}"}, client.JournalStart()), api.ErrNotFound)
+	}},
+	"CreateGroup": {call: func(ctx context.Context, c *client.Client) error {
+		return c.CreateGroup(ctx, client.Group{Journals: "created/", Positions: "created-at/"})
 	}},
 	"Seek": {call: func(ctx context.Context, c *client.Client) error {
 		_, err := c.Seek(ctx, "log/{1}", "at", time.Now())
@@ -286,8 +290,9 @@ var steps = map[string]step{
 	"ForgetArchive": {call: func(ctx context.Context, c *client.Client) error {
 		return expect(c.ForgetArchive(ctx, "a"), api.ErrNoRoute)
 	}},
+	"Groups": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Groups(ctx); return err }},
 	"DeleteGroup": {call: func(ctx context.Context, c *client.Client) error {
-		return expect(c.DeleteGroup(ctx, "points/at/"), api.ErrNotFound)
+		return expect(c.DeleteGroup(ctx, "b/"), api.ErrNotFound)
 	}},
 	"Losses": {call: func(ctx context.Context, c *client.Client) error { _, err := c.Losses(ctx); return err }},
 	"GiveUpLoss": {call: func(ctx context.Context, c *client.Client) error {

@@ -26,7 +26,8 @@ type Group struct {
 	// FromFirstLeft and FromNow say where a new group begins in the journals that exist. By default that is entry 1. They exclude each other,
 	// and are ignored once the group exists. Later journals always begin at entry 1.
 	//
-	// FromFirstLeft begins at the oldest entry that is left.
+	// FromFirstLeft begins at the oldest entry that is left. If that expires before it is handled, its journal stops as trimmed. So use
+	// FromNow for journals whose entries expire all the time.
 	FromFirstLeft bool
 	// FromNow handles no entry that was appended before the creation began, and every entry that is appended once the group is active. A
 	// creation among 200,000 journals takes seconds. It watches them meanwhile, so it also keeps the entries of that time, unless it is

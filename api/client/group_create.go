@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/keyformat"
-	"github.com/ringkv/ringkv/internal/routine"
 )
 
 // The values of keyformat.Definition.From.
@@ -16,13 +15,6 @@ const (
 	fromFirst  = "first"
 	fromOldest = "oldest"
 	fromNow    = "now"
-)
-
-const (
-	// creatorID is the name among the workers of whoever writes the first positions. It owns no journals.
-	creatorID = "creator"
-	// creatorPause is the time between two looks at a group that somebody else is creating.
-	creatorPause = 500 * time.Millisecond
 )
 
 // CreateGroup creates a consumer group without running a worker, so that retention keeps its entries from then on. It uses g.Journals,
@@ -53,7 +45,7 @@ func (c *Client) createGroup(ctx context.Context, g *Group) error {
 	if _, err := c.defineGroup(ctx, g, false); err != nil {
 		return err
 	}
-	d, err := c.activateGroup(ctx, g, defaultTakeover*2/3)
+	d, err := c.activateGroup(ctx, g, defaultTakeover*2/3, g.warn)
 	if err == nil && !d.active() {
 		return d.whyNotActive(g.Positions)
 	}
@@ -137,14 +129,14 @@ func (c *Client) checkUnused(ctx context.Context, g *Group) error {
 }
 
 // activateGroup finishes a creation, or waits while somebody else does. Then it adds g.Effects. It returns the definition, which is active
-// unless an operator rolls the group back or deletes it. ttl is how long others wait if this program dies.
-func (c *Client) activateGroup(ctx context.Context, g *Group, ttl time.Duration) (definition, error) {
+// unless an operator rolls the group back or deletes it. ttl is how long others wait if this program dies. report gets lasting failures.
+func (c *Client) activateGroup(ctx context.Context, g *Group, ttl time.Duration, report func(JournalProblem)) (definition, error) {
 	for {
 		d, err := c.readDefinition(ctx, g)
 		switch {
 		case err != nil:
 		case d.State == keyformat.Starting:
-			err = c.startGroup(ctx, g, d, ttl)
+			err = (&groupStart{c: c, group: g, definition: d, report: report}).run(ctx, ttl)
 		case d.active() && !d.declares(c.fullEffects(g)):
 			c.addEffects(&d, g)
 			err = c.storeDefinition(ctx, g, d)
@@ -155,33 +147,4 @@ func (c *Client) activateGroup(ctx context.Context, g *Group, ttl time.Duration)
 			return d, err
 		}
 	}
-}
-
-// startGroup writes the first positions, and makes the group active, unless somebody else is at it.
-//
-// Its key among the workers keeps others from doing the same work. The delete of that key also makes the workers of 0.9.0 scan. They then
-// find a definition that they do not know, and exit.
-func (c *Client) startGroup(ctx context.Context, g *Group, d definition, ttl time.Duration) error {
-	key, err := c.PutEphemeral(ctx, g.Positions+workersFolder+creatorID, nil, ttl)
-	if errors.Is(err, ErrConditionFailed) {
-		routine.Sleep(ctx, creatorPause)
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), partingTimeout)
-		defer cancel()
-		_ = key.Close(ctx) // if it fails, the key expires
-	}()
-	err = (&groupStart{c: c, group: g, definition: d}).run(ctx)
-	if errors.Is(err, errRedefined) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	d.State, d.From = keyformat.Active, ""
-	return c.storeDefinition(ctx, g, d)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/keyformat"
@@ -14,7 +13,7 @@ import (
 
 // DeleteGroup deletes a consumer group: its positions, its problems, its definition and its report. Retention then no longer keeps entries
 // for it. Its journals and its effects stay. positions is Group.Positions, for which the token needs read and write. After an error, call it
-// again.
+// again. Without a definition, it deletes a position that a stalled worker has committed after an earlier call.
 //
 // Errors: *Error; ErrConditionFailed while workers run; ErrNotFound; ErrUpgradePending.
 func (c *Client) DeleteGroup(ctx context.Context, positions string) (err error) {
@@ -35,8 +34,12 @@ func (c *Client) deleteGroup(ctx context.Context, g *Group) error {
 	if err != nil {
 		return err
 	}
-	if err := c.deletePositions(ctx, g, d); err != nil {
+	deleted, err := c.deletePositions(ctx, g, d)
+	if err != nil {
 		return err
+	}
+	if d.version == 0 && deleted == 0 {
+		return d.whyNotActive(g.Positions)
 	}
 	last := NewTxn(Managed(), ExactlyOnce()).IfVersion(g.definitionKey(), d.version)
 	if _, err := c.Transact(ctx, last.Delete(g.Positions+keyformat.GroupEnded).Delete(g.definitionKey())); err != nil {
@@ -48,12 +51,15 @@ func (c *Client) deleteGroup(ctx context.Context, g *Group) error {
 	return nil
 }
 
-// beginDelete returns the definition in the state deleting. Workers that start later only wait, so they do not keep a delete from being
-// repeated.
+// beginDelete returns the definition in the state deleting; zero if there is none. Workers that start later only wait, so they do not
+// keep a delete from being repeated.
 func (c *Client) beginDelete(ctx context.Context, g *Group) (definition, error) {
 	for {
 		item, err := c.Get(ctx, g.definitionKey())
-		if err != nil && !errors.Is(err, ErrNotFound) {
+		if errors.Is(err, ErrNotFound) {
+			return definition{}, nil
+		}
+		if err != nil {
 			return definition{}, err
 		}
 		if _, exists, _ := keyformat.GroupAt(g.definitionKey(), item.ContentType, item.Value); !exists {
@@ -80,27 +86,27 @@ func (c *Client) beginDelete(ctx context.Context, g *Group) (definition, error) 
 
 // deletePositions deletes the positions and the problems. It leaves other keys below g.Positions, which may belong to anybody. Each batch
 // requires the definition's version, so a stalled call cannot damage a later group with the same name.
-func (c *Client) deletePositions(ctx context.Context, g *Group, d definition) error {
+func (c *Client) deletePositions(ctx context.Context, g *Group, d definition) (deleted int, _ error) {
 	b, err := c.newBulk(ctx, "delete group")
 	if err != nil {
-		return err
+		return 0, err
 	}
 	b.managed = true
 	b.send = func(batch []bulkItem) error { return b.transact(ctx, append(batch, d.unchanged(g)), nil) }
 	keys := func(yield func(Item, error) bool) {
-		for item, err := range c.List(ctx, ListOptions{Prefix: g.Positions, PageSize: api.MaxListLimit}) {
-			if (err != nil || g.isPositionOrProblem(item)) && !yield(item, err) {
-				return
+		for _, folder := range [...]string{g.Positions, g.Positions + problemsFolder} {
+			for item, err := range c.List(ctx, ListOptions{Prefix: folder, Delimiter: "/", PageSize: api.MaxListLimit}) {
+				_, notOld := ParseJournalPosition(string(item.Value))
+				looksOwn := notOld == nil || folder != g.Positions && json.Valid(item.Value)
+				if (err != nil || item.ContentType == keyformat.TypePosition || looksOwn && d.version != 0) && !yield(item, err) {
+					return
+				}
 			}
 		}
 	}
-	_, err = b.run(keys, func(item *Item) (bulkItem, error) { return bulkItem{op: deleteOp(item.Key)}, nil })
-	return err
-}
-
-func (g *Group) isPositionOrProblem(item Item) bool {
-	name, isProblem := strings.CutPrefix(strings.TrimPrefix(item.Key, g.Positions), problemsFolder)
-	_, notOld := ParseJournalPosition(string(item.Value))
-	isPosition := item.ContentType == keyformat.TypePosition || notOld == nil
-	return !strings.Contains(name, "/") && (isPosition || isProblem && json.Valid(item.Value))
+	_, err = b.run(keys, func(item *Item) (bulkItem, error) {
+		deleted++
+		return bulkItem{op: deleteOp(item.Key)}, nil
+	})
+	return deleted, err
 }

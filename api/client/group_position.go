@@ -103,8 +103,7 @@ func (c *Client) convertPosition(ctx context.Context, g *Group, status JournalSt
 // compareEntry stops the journal if a position of 0.9.0 names another version of its entry. Errors: *Error.
 func (c *Client) compareEntry(ctx context.Context, g *Group, status *JournalStatus) error {
 	old := status.Position
-	atCounter := JournalPosition{status.Last, status.version} // an append gives the counter and its entry one version
-	if status.has(ProblemChanged) || status.handled() == 0 || old.Version == 0 || *old == atCounter {
+	if status.has(ProblemChanged) || status.handled() == 0 || old.Version == 0 {
 		return nil
 	}
 	entry, err := c.Get(ctx, EntryKey(g.Journals+status.Name, old.Number))

@@ -179,8 +179,8 @@ func (c *Client) isEntryKey(key string) bool {
 func (g *Group) notAJournal(key string) error {
 	return &api.InvalidError{
 		Where: "the key " + shorten(key),
-		Detail: fmt.Sprintf("belongs to no journal directly below %s, so the group does not consume it. If journals lie deeper, give that "+
-			"folder a group of its own. The name of a journal must not contain a slash", shorten(g.Journals)),
+		Detail: fmt.Sprintf("belongs to no journal directly below %s, so the group does not consume it. If journals lie one folder deeper, "+
+			"name that folder as their prefix. The name of a journal must not contain a slash", shorten(g.Journals)),
 	}
 }
 

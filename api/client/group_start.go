@@ -6,12 +6,20 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/routine"
+)
+
+const (
+	// creatorID is the name among the workers of whoever writes the first positions. It owns no journals.
+	creatorID = "creator"
+	// creatorPause is the time between two looks at a group that somebody else is creating.
+	creatorPause = 500 * time.Millisecond
 )
 
 // errRedefined is returned when somebody else has changed the definition of a group during its start.
@@ -22,13 +30,43 @@ type groupStart struct {
 	c          *Client
 	group      *Group
 	definition definition
+	report     func(JournalProblem)
 
-	mu     sync.Mutex       // guards before
+	mu     sync.Mutex       // guards before, which only noteAppends writes
 	before map[string]int64 // for fromNow: the counters before the first appends that the watch has shown, by name
 }
 
-// run scans the journals once, and writes the positions in batches by partition.
-func (s *groupStart) run(ctx context.Context) error {
+// run writes the first positions, and makes the group active, unless somebody else is at it.
+//
+// Its key among the workers keeps others from doing the same work. The delete of that key also makes the workers of 0.9.0 scan. They then
+// find a definition that they do not know, and exit.
+func (s *groupStart) run(ctx context.Context, ttl time.Duration) error {
+	key, err := s.c.PutEphemeral(ctx, s.group.Positions+workersFolder+creatorID, nil, ttl)
+	if errors.Is(err, ErrConditionFailed) {
+		routine.Sleep(ctx, creatorPause)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), partingTimeout)
+		defer cancel()
+		_ = key.Close(ctx) // if it fails, the key expires
+	}()
+	err = s.writeAll(ctx)
+	if errors.Is(err, errRedefined) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.definition.State, s.definition.From = keyformat.Active, ""
+	return s.c.storeDefinition(ctx, s.group, s.definition)
+}
+
+// writeAll scans the journals once, and writes the positions in batches by partition.
+func (s *groupStart) writeAll(ctx context.Context) error {
 	b, err := s.c.newBulk(ctx, "create group")
 	if err != nil {
 		return err
@@ -39,14 +77,17 @@ func (s *groupStart) run(ctx context.Context) error {
 			return err
 		}
 		defer watch.Close()
+		s.before = make(map[string]int64)
 		defer routine.Start(ctx, func(ctx context.Context) { s.noteAppends(ctx, watch) })()
 	}
 	b.send = func(batch []bulkItem) error {
-		return outlast(ctx, func(ctx context.Context) error { return s.write(ctx, b, batch) })
+		return outlastScan(ctx, new(time.Now()), s.report, func(ctx context.Context) error { return s.write(ctx, b, batch) })
 	}
 	var current *JournalStatus // of the item that was yielded last
 	positions := func(yield func(Item, error) bool) {
+		advanced := time.Now()
 		scan := &groupScan{c: s.c, group: *s.group, visit: func(status JournalStatus) error {
+			advanced = time.Now()
 			if isFolder(status.Name) || status.isInvalid() || status.stored.isProtected() {
 				return nil
 			}
@@ -56,7 +97,7 @@ func (s *groupStart) run(ctx context.Context) error {
 			}
 			return nil
 		}}
-		if err := outlast(ctx, scan.run); err != nil && !errors.Is(err, errEnough) {
+		if err := outlastScan(ctx, &advanced, s.report, scan.run); err != nil && !errors.Is(err, errEnough) {
 			yield(Item{}, err)
 		}
 	}
@@ -71,11 +112,7 @@ func (s *groupStart) run(ctx context.Context) error {
 func (s *groupStart) noteAppends(ctx context.Context, watch *Watcher) {
 	var counter Item
 	var first, last int64 // of the consecutive entries since that counter
-	before := make(map[string]int64)
-	s.mu.Lock()
-	s.before = before
-	s.mu.Unlock()
-	for len(before) < maxDueJournals {
+	for len(s.before) < maxDueJournals {
 		change, err := watch.Next(ctx)
 		if err != nil {
 			return
@@ -90,10 +127,10 @@ func (s *groupStart) noteAppends(ctx context.Context, watch *Watcher) {
 		}
 		last = number
 		name := strings.TrimPrefix(counter.Key, s.group.Journals)
-		_, known := before[name]
+		_, known := s.before[name]
 		if end, _ := counter.Int(); last == end && !known {
 			s.mu.Lock()
-			before[name] = first - 1
+			s.before[name] = first - 1
 			s.mu.Unlock()
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/api/client/clienttest"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/routine"
 )
 
@@ -57,7 +59,10 @@ func scriptConsume(ts *testscript.TestScript, _ bool, args []string) {
 		})
 	})()
 	for {
-		busy := ""
+		busy := "the creation"
+		if definition, _ := c.Get(ctx, g.Positions+keyformat.GroupJournals); bytes.Contains(definition.Value, []byte(`"state":"active"`)) {
+			busy = ""
+		}
 		for j, err := range c.Journals(ctx, g) {
 			ts.Check(err)
 			unstored := j.Problem != nil && j.Problem.Stopped() && j.Problem.Err != nil
@@ -69,7 +74,7 @@ func scriptConsume(ts *testscript.TestScript, _ bool, args []string) {
 			return
 		}
 		if _, err := changes.Next(ctx); err != nil {
-			ts.Check(fmt.Errorf("waiting for journal %s: %w", busy, err))
+			ts.Check(fmt.Errorf("waiting for %s: %w", busy, err))
 		}
 	}
 }

@@ -43,13 +43,18 @@ type groupRun struct {
 	yes       bool
 }
 
-// groupChange completes a command whose first argument is the group that it changes.
-func (a *app) groupChange(cmd *cobra.Command, run func(context.Context, *groupRun) error) *cobra.Command {
+// groupChange completes a command whose first argument is the group that it changes. check, which may be nil, refuses wrong usage.
+func (a *app) groupChange(cmd *cobra.Command, check func(args []string) error, run func(context.Context, *groupRun) error) *cobra.Command {
 	r := &groupRun{app: a}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r.positions, r.names = args[0], args[1:]
 		if !strings.HasSuffix(r.positions, "/") {
 			return cli.UsageError(cmd, fmt.Errorf(`POSITIONS is %q: it must name a folder, and end with "/"`, r.positions))
+		}
+		if check != nil {
+			if err := check(args); err != nil {
+				return cli.UsageError(cmd, err)
+			}
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) (err error) {
 			r.c = c
@@ -84,6 +89,13 @@ func readGroup(ctx context.Context, c *client.Client, positions string) (*keyfor
 
 func (r *groupRun) unknown() error {
 	return fmt.Errorf(`group %q: %w; "ringkv group list" shows the groups`, r.positions, client.ErrNotFound)
+}
+
+func (r *groupRun) hasKeys(ctx context.Context, prefix string) (bool, error) {
+	for _, err := range r.c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, Limit: 1}) {
+		return err == nil, err
+	}
+	return false, nil
 }
 
 // confirm prints a plan, and asks.

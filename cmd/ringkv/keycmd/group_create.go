@@ -38,18 +38,16 @@ func (a *app) groupCreateCommand() *cobra.Command {
 		Long:    groupCreateLong,
 		Example: cli.Examples("ringkv group create points/at/ --journals ledger/ --effects points/sum/ --from now"),
 		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
-		PreRunE: func(cmd *cobra.Command, _ []string) error {
-			if g.Journals == "" {
-				return cli.UsageError(cmd, errors.New("--journals is missing: name the folder of the journals, such as ledger/"))
-			}
-			if from != "" && beginnings[from] == "" {
-				return cli.UsageError(cmd, fmt.Errorf("--from is %q: want first, oldest or now", from))
-			}
-			g.FromFirstLeft, g.FromNow = from == "oldest", from == "now"
-			return nil
-		},
+	}, func([]string) error {
+		if g.Journals == "" {
+			return errors.New("--journals is missing: name the folder of the journals, such as ledger/")
+		}
+		if from != "" && beginnings[from] == "" {
+			return fmt.Errorf("--from is %q: want first, oldest or now", from)
+		}
+		return nil
 	}, func(ctx context.Context, r *groupRun) error {
-		g.Positions = r.positions
+		g.Positions, g.FromFirstLeft, g.FromNow = r.positions, from == "oldest", from == "now"
 		return r.create(ctx, g, from)
 	})
 	cmd.Flags().Var(singleFlag(&g.Journals, "FOLDER"), "journals", "the folder of the journals, such as ledger/")
@@ -80,10 +78,8 @@ func (r *groupRun) create(ctx context.Context, g client.Group, from string) erro
 	}
 	for _, prefix := range g.Effects {
 		plan += fmt.Sprintf("  its effects include %q\n", prefix)
-		for _, err := range r.c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, Limit: 1}) {
-			if err == nil && r.stored == nil && !g.FromNow {
-				plan += "  warning: that prefix has keys. If they are effects of these entries, the group repeats them\n"
-			}
+		if hasKeys, _ := r.hasKeys(ctx, prefix); hasKeys && r.stored == nil && !g.FromNow { // the token need not read them
+			plan += "  warning: that prefix has keys. If they are effects of these entries, the group repeats them\n"
 		}
 	}
 	if g.Effects == nil && (r.stored == nil || r.stored.Effects == nil) {

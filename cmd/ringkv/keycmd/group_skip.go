@@ -58,12 +58,11 @@ func (a *app) groupSkipCommand() *cobra.Command {
 		Example: cli.Examples("ringkv group skip points/at/", "ringkv group skip points/at/ '{7}'",
 			"ringkv group skip points/at/ '{7}' --to 42"),
 		Args: cli.UsageArgs(cobra.RangeArgs(1, 2)),
-		PreRunE: func(cmd *cobra.Command, args []string) error {
-			if to >= 0 && len(args) == 1 {
-				return cli.UsageError(cmd, errors.New(`--to is for one journal: add its NAME, as "ringkv journal list" shows it`))
-			}
-			return nil
-		},
+	}, func(args []string) error {
+		if to >= 0 && len(args) == 1 {
+			return errors.New(`--to is for one journal: add its NAME, as "ringkv journal list" shows it`)
+		}
+		return nil
 	}, func(ctx context.Context, r *groupRun) error {
 		if r.stored == nil {
 			return r.unknown()

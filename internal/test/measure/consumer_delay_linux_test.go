@@ -73,7 +73,7 @@ def add_point(tx, entry):
     if n == entries:
         stop.set()
 
-ringkv.Client().consume(journals="ledger/", positions="at/ledger/", handle=add_point, stop=stop)
+ringkv.Client().consume(journals="ledger/", positions="at/ledger/", effects=["points/"], handle=add_point, stop=stop)
 print(times[1] - times[0], time.process_time())
 `
 

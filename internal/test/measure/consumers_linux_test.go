@@ -16,6 +16,7 @@ import (
 
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/process"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 )
 
@@ -23,6 +24,7 @@ var (
 	drainEntries = flag.Int("drain-entries", 0, "the backlog of TestDrainSpeed, such as 50000; 0: it does not run")
 	idleJournals = flag.Int("idle-journals", 0, "the journals of TestIdleGroup, such as 100000; 0: it does not run")
 	backlog      = flag.Int("backlog", 0, "the entries of TestBacklogMemory, such as 1000000; 0: it does not run")
+	nowJournals  = flag.Int("from-now-journals", 0, "the journals of TestStartFromNow, such as 200000; 0: it does not run")
 	workerOf     = flag.String("worker-of", "", "makes TestWorkerProcess a worker: the folder of the journals, and the addresses of the nodes")
 )
 
@@ -45,7 +47,7 @@ func inParallel(t *testing.T, goroutines, n int, work func(i int) error) {
 func journalKey(folder string, i int) string { return fmt.Sprintf("%s{%d}", folder, i) }
 
 func groupOf(folder string) client.Group {
-	return client.Group{Journals: folder, Positions: "at/" + folder}
+	return client.Group{Journals: folder, Positions: "at/" + folder, Effects: []string{"points/" + folder}}
 }
 
 // addPoint is the effect of an entry, in the partition of its journal.
@@ -127,23 +129,84 @@ func TestDrainSpeed(t *testing.T) {
 	}
 }
 
-// writeJournals writes journals with so many entries of 100 bytes each, faster than appends would. With consumed, their positions are at
-// their ends.
+// writeJournals writes journals with so many entries of 100 bytes each, faster than appends would. With consumed, their group exists, and
+// its positions are at their ends.
 func writeJournals(t *testing.T, c *client.Client, folder string, journals, entries int, consumed bool) {
 	items := func(yield func(client.Item, error) bool) {
-		for i := range journals {
-			key := journalKey(folder, i)
-			more := yield(client.Item{Key: key, Value: fmt.Append(nil, entries)}, nil)
-			for n := 1; more && n <= entries; n++ {
-				more = yield(client.Item{Key: client.EntryKey(key, int64(n)), Value: make([]byte, 100)}, nil)
-			}
-			if !more || consumed && !yield(client.Item{Key: "at/" + key, Value: fmt.Appendf(nil, "%d.0", entries)}, nil) {
+		for i := range journals * entries {
+			if !yield(client.Item{Key: client.EntryKey(journalKey(folder, i/entries), int64(i%entries+1)), Value: make([]byte, 100)}, nil) {
 				return
 			}
 		}
 	}
 	if _, err := c.Import(t.Context(), items, client.ImportOptions{}); err != nil {
 		t.Fatal(err)
+	}
+	const batch = 1000
+	inParallel(t, 2, (journals+batch-1)/batch, func(n int) error {
+		counters := client.NewTxn(client.Managed(), client.ExactlyOnce())
+		for i := n * batch; i < min((n+1)*batch, journals); i++ {
+			counters.PutAs(journalKey(folder, i), keyformat.AdoptedID.CounterType(), fmt.Append(nil, entries))
+		}
+		_, err := c.Transact(t.Context(), counters)
+		return err
+	})
+	if !consumed {
+		return
+	}
+	g := groupOf(folder)
+	g.FromNow = true
+	if err := c.CreateGroup(t.Context(), g); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestStartFromNow reports when a group that starts from now has handled its first entry. That is appended a second after the call of
+// Consume, to the journal that a scan reaches last. It runs with one worker, and with four that start together.
+func TestStartFromNow(t *testing.T) {
+	if *nowJournals == 0 {
+		t.Skip("a measurement, not a test: give -from-now-journals a number, such as 200000, on a quiet machine")
+	}
+	f, c := fleet.StartCluster(t, 3)
+	writeJournals(t, c, "ledger/", *nowJournals, 1, false)
+	last := journalKey("ledger/", min(9, *nowJournals-1)) // the brace sorts after the digits
+	for _, workers := range []int{1, 4} {
+		f.Pause(5 * time.Second)
+		effects := fmt.Sprintf("points%d/", workers)
+		g := client.Group{Journals: "ledger/", Positions: fmt.Sprintf("at%d/", workers), Effects: []string{effects}, FromNow: true}
+		watch, err := c.Watch(t.Context(), effects)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		began := time.Now()
+		for range workers {
+			worker := f.Client()
+			running.Go(func() {
+				defer stop()
+				err := worker.Consume(ctx, g, func(_ context.Context, tx *client.Tx, e client.GroupEntry) error {
+					tx.Put(effects+e.Name, e.Value)
+					return nil
+				})
+				if !errors.Is(err, context.Canceled) {
+					t.Error(err)
+				}
+			})
+		}
+		f.Pause(time.Second)
+		if _, err := c.Transact(ctx, client.NewTxn().Append(last, []byte("new"))); err != nil {
+			t.Error(err)
+		}
+		first, err := watch.Next(ctx)
+		took := time.Since(began)
+		stop()
+		running.Wait()
+		watch.Close()
+		if err != nil || string(first.Value) != "new" {
+			t.Fatalf("the first effect is %q: %v", first.Value, err)
+		}
+		t.Logf("%d journals, %d workers: the first new entry was handled after %.1f s", *nowJournals, workers, took.Seconds())
 	}
 }
 
