@@ -5091,11 +5091,11 @@ class _GroupStart:
     def _noting_appends(self, definition: _Definition) -> Iterator[None]:
         """Keeps a creation from now from passing over entries that are appended before its scan reaches their journal."""
         with contextlib.ExitStack() as stack:
+            stack.callback(self._before.clear)
             if definition.members.get("from") == "now":
                 watch = stack.enter_context(self._client.watch(self._group.journals))
                 _beside(lambda: self._note_appends(watch))
             yield
-        self._before = {}
 
     def _note_appends(self, watch: Watch) -> None:
         """An append has the consecutive entries that end at a counter, and have its version. Other puts of entries do not count."""
@@ -5408,7 +5408,8 @@ class _JournalTurn:
     def _has_moved(self, error: Exception) -> bool:
         """Whether a write has failed because another worker or an operator has moved the position."""
         failed = error.failed if isinstance(error, ConditionFailedError) else ()
-        return any(f.section == "if" and f.key == self._position_key and f.version != _version(self._status.stored_position) for f in failed)
+        version = _version(self._status.stored_position)
+        return any(f.section == "if" and f.key == self._position_key and f.version != version for f in failed)
 
     # Problems
 
@@ -6424,7 +6425,7 @@ class _Retention(_Journal):
         keys = self._client.list(self.key + b"/", end=self.key + b"/:", keys_only=True, reverse=True, timeout=self._timeout)
         highest = next(filter(None, (_entry_number(self.key, _bytes(item.key, "key")) for item in keys)), 0)
         if highest > last:
-            raise InvalidRequestError(f"{self.op}: the counter is absent or behind entry {highest}: restore the journal, or delete that entry")
+            raise InvalidRequestError(f"{self.op}: the counter is absent or behind entry {highest}: restore it, or delete that entry")
         if counter and not highest and _journal_id(counter) is None:
             raise InvalidRequestError(f'{self.op}: the key is no journal: if it should be, run "ringkv journal adopt"')
         if not counter and self._since:  # retention must not take positions that wait for a restore
@@ -6442,7 +6443,7 @@ class _Retention(_Journal):
                 if group.id:  # the tally tells a rollback how many entries cannot be handled again
                     ending.add(positions + _ENDED, status.handled)
         if self._since and not 0 < highest == last:
-            raise InvalidRequestError(f"{self.op}: the last entry is gone, so the age of the journal is unknown: delete it without older_than")
+            raise InvalidRequestError(f"{self.op}: the last entry is gone, so the journal's age is unknown: delete it without older_than")
         if recent := self._first_recent(last):
             if self._unreadable:
                 raise self._unreadable
@@ -6468,7 +6469,7 @@ class _Retention(_Journal):
         known = {group.positions: group for group in _list_groups(self._client, self.op, self._timeout)}
         for positions in self._named:
             if own + positions not in known:
-                raise InvalidRequestError(f'{self.op}: the group {positions!r} does not exist: check its name, or run "ringkv group create"')
+                raise InvalidRequestError(f'{self.op}: the group {positions!r} does not exist: check it, or run "ringkv group create"')
             if (journals := known[own + positions].journals) != own + self._folder:
                 raise self._group(positions).other_folder(_bytes(journals, "folder"))
         consumers = {}

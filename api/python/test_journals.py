@@ -163,8 +163,8 @@ class TestProtection(ConfinedTest):
     def test_listing_has_the_types_of_protected_keys(self) -> None:
         self.kv.append(KEY, "x", content_type="text/plain")
         want = [getattr(self.kv.get(KEY), "content_type"), None]
-        options: Dict[str, Any]
-        for options in ({}, {"keys_only": True}, {"delimiter": "/"}, {"snapshot": True}):
+        cases: List[Dict[str, Any]] = [{}, {"keys_only": True}, {"delimiter": "/"}, {"snapshot": True}]
+        for options in cases:
             self.assertEqual([item.content_type for item in self.kv.list("j/", **options)], want)
 
     def test_delete_prefix_refuses_before_it_deletes(self) -> None:

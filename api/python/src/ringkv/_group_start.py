@@ -174,11 +174,11 @@ class _GroupStart:
     def _noting_appends(self, definition: _Definition) -> Iterator[None]:
         """Keeps a creation from now from passing over entries that are appended before its scan reaches their journal."""
         with contextlib.ExitStack() as stack:
+            stack.callback(self._before.clear)
             if definition.members.get("from") == "now":
                 watch = stack.enter_context(self._client.watch(self._group.journals))
                 _beside(lambda: self._note_appends(watch))
             yield
-        self._before = {}
 
     def _note_appends(self, watch: Watch) -> None:
         """An append has the consecutive entries that end at a counter, and have its version. Other puts of entries do not count."""

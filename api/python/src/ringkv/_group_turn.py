@@ -228,7 +228,8 @@ class _JournalTurn:
     def _has_moved(self, error: Exception) -> bool:
         """Whether a write has failed because another worker or an operator has moved the position."""
         failed = error.failed if isinstance(error, ConditionFailedError) else ()
-        return any(f.section == "if" and f.key == self._position_key and f.version != _version(self._status.stored_position) for f in failed)
+        version = _version(self._status.stored_position)
+        return any(f.section == "if" and f.key == self._position_key and f.version != version for f in failed)
 
     # Problems
 

@@ -82,7 +82,7 @@ class _Retention(_Journal):
         keys = self._client.list(self.key + b"/", end=self.key + b"/:", keys_only=True, reverse=True, timeout=self._timeout)
         highest = next(filter(None, (_entry_number(self.key, _bytes(item.key, "key")) for item in keys)), 0)
         if highest > last:
-            raise InvalidRequestError(f"{self.op}: the counter is absent or behind entry {highest}: restore the journal, or delete that entry")
+            raise InvalidRequestError(f"{self.op}: the counter is absent or behind entry {highest}: restore it, or delete that entry")
         if counter and not highest and _journal_id(counter) is None:
             raise InvalidRequestError(f'{self.op}: the key is no journal: if it should be, run "ringkv journal adopt"')
         if not counter and self._since:  # retention must not take positions that wait for a restore
@@ -100,7 +100,7 @@ class _Retention(_Journal):
                 if group.id:  # the tally tells a rollback how many entries cannot be handled again
                     ending.add(positions + _ENDED, status.handled)
         if self._since and not 0 < highest == last:
-            raise InvalidRequestError(f"{self.op}: the last entry is gone, so the age of the journal is unknown: delete it without older_than")
+            raise InvalidRequestError(f"{self.op}: the last entry is gone, so the journal's age is unknown: delete it without older_than")
         if recent := self._first_recent(last):
             if self._unreadable:
                 raise self._unreadable
@@ -126,7 +126,7 @@ class _Retention(_Journal):
         known = {group.positions: group for group in _list_groups(self._client, self.op, self._timeout)}
         for positions in self._named:
             if own + positions not in known:
-                raise InvalidRequestError(f'{self.op}: the group {positions!r} does not exist: check its name, or run "ringkv group create"')
+                raise InvalidRequestError(f'{self.op}: the group {positions!r} does not exist: check it, or run "ringkv group create"')
             if (journals := known[own + positions].journals) != own + self._folder:
                 raise self._group(positions).other_folder(_bytes(journals, "folder"))
         consumers = {}
