@@ -163,7 +163,8 @@ class TestConsume(GroupTest):
         self.await_problems(want)
         self.await_seen({"{fails}": "a", "{good}": "cd"})
         stored, positions = {name: json.loads(text) for name, text in self.values("at/problems/").items()}, self.values("at/")
-        self.assertEqual(stored["{fails}"], {"kind": "failing", "position": positions["{fails}"], "reason": "entry 2: KeyError: 'no such account'"})
+        reason = "entry 2: KeyError: 'no such account'"
+        self.assertEqual(stored["{fails}"], {"kind": "failing", "position": positions["{fails}"], "reason": reason})
         self.assertEqual(stored["{trimmed}"]["position"], "0@" + ringkv._journal_id(self.kv.get("j/{trimmed}")))
         self.assertEqual({p.name for p in self.problems if p.stopped}, set(stopped))
 
@@ -202,6 +203,7 @@ class TestConsume(GroupTest):
 
     def test_workers_divide_the_journals_and_take_over(self):
         names, handled = [f"{{{i}}}" for i in range(60)], collections.defaultdict(set)
+        self.define()
         self.kv.put("at/live/workers/dead", "")
         workers = [self.start(lambda tx, entry, i=i: (handled[entry.name].add(i), record(tx, entry))) for i in range(2)]
         eventually("each knows the others", lambda: [len(w._others or ()) for w in list(self.kv._workers)] == [2, 2])

@@ -141,7 +141,8 @@ class TestStalls(CommandTest):
             return send(request, timeout)
 
         self.append("{1}", "a")
-        with mock.patch.object(ringkv, "_GROUPS", "/v1/unknown"), mock.patch.object(self.kv, "_send", noted), self.assertLogs("ringkv") as logs:
+        unknown = mock.patch.object(ringkv, "_GROUPS", "/v1/unknown")
+        with unknown, mock.patch.object(self.kv, "_send", noted), self.assertLogs("ringkv") as logs:
             self.start(max_lag=3, takeover=3)
             self.await_seen({"{1}": "a"})
             eventually("it has tried again", lambda: len(tried) > 2)

@@ -155,7 +155,8 @@ class TestCreation(DefinitionTest):
         send = self.kv._send
         self.append("{1}", "ab")
         with mock.patch.object(self.kv, "_send", answer):
-            for call in (self.kv.groups, self.start().result, lambda: self.kv.trim("j/{1}", keep=1), lambda: self.kv.delete_journal("j/{1}")):
+            kv = self.kv
+            for call in (kv.groups, self.start().result, lambda: kv.trim("j/{1}", keep=1), lambda: kv.delete_journal("j/{1}")):
                 with self.assertRaisesRegex(ringkv.InvalidRequestError, "upgrade finish") as caught:
                     call()
                 self.assertEqual(caught.exception.code, "upgrade_pending")
@@ -227,8 +228,9 @@ class TestEffects(DefinitionTest):
     def test_every_kind_of_write_counts(self):
         writes = {
             "{put}": lambda tx: tx.put("x", ""), "{add}": lambda tx: tx.add("seen"), "{delete}": lambda tx: tx.delete("x"),
-            "{append}": lambda tx: tx.append("x/{1}", ""), "{range}": lambda tx: tx.delete_range("a{1}"), "{touch}": lambda tx: tx.touch("x"),
-            "{positions}": lambda tx: tx.put("at/{good}", "9@0"), "{good}": lambda tx: tx.append("a{1}/j", "").delete_range("a{1}/x"),
+            "{append}": lambda tx: tx.append("x/{1}", ""), "{range}": lambda tx: tx.delete_range("a{1}"),
+            "{touch}": lambda tx: tx.touch("x"), "{positions}": lambda tx: tx.put("at/{good}", "9@0"),
+            "{good}": lambda tx: tx.append("a{1}/j", "").delete_range("a{1}/x"),
         }
 
         def handle(tx, entry):
