@@ -87,9 +87,9 @@ func consumerGroups(t *testing.T, m *mock, tab *browser.Tab) {
 
 func protectedKeys(t *testing.T, m *mock, tab *browser.Tab) {
 	for _, c := range []struct{ key, kind, text string }{
-		{"trimmed{7}", keyformat.JournalID("4f").CounterType(), "This is a journal’s counter."},
-		{"position", keyformat.TypePosition, "This key belongs to a consumer group."},
-		{"ended", keyformat.TypeGroup, "This key belongs to a consumer group."},
+		{"trimmed{7}", keyformat.JournalID("4f").CounterType(), "change a counter."},
+		{"position", keyformat.TypePosition, "change a group’s key."},
+		{"ended", keyformat.TypeGroup, "change a group’s key."},
 	} {
 		m.keys.mu.Lock()
 		m.keys.put(c.key, mockItem{value: "1", kind: c.kind})

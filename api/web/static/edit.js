@@ -3,7 +3,7 @@ import { keyPath, showKey } from './bytes.js';
 import { send } from './client.js';
 import { openDialog } from './dialog.js';
 import { h } from './dom.js';
-import { load, protection, readItem, readOnly } from './item.js';
+import { load, readItem, readOnly } from './item.js';
 import { indent } from './json.js';
 import { mixesEnds, withEndsOf } from './lineends.js';
 import { reload } from './listing.js';
@@ -112,8 +112,7 @@ async function conflict(item, draft) {
   });
   openDialog(() => ({
     title: `Not saved: ${name} has changed.`, body: h('p', {}, `${state} Your text is kept.`),
-    buttons: [h('button', { class: 'btn', 'data-cancel': true, onclick: () => changeValue(item, draft) }, 'Back to my text'),
-      !(current && protection(current)) && h('button', { class: 'btn', onclick: overwrite }, 'Overwrite…'),
+    buttons: [h('button', { class: 'btn', 'data-cancel': true, onclick: () => changeValue(item, draft) }, 'Back to my text'), h('button', { class: 'btn', onclick: overwrite }, 'Overwrite…'),
       current && !readOnly(current) && h('button', { class: 'btn main', onclick: () => compare(current, draft) }, 'Compare')],
   }));
 }

@@ -70,7 +70,7 @@ async function ask(f) {
     fail(f, err);
   }
   f.busy = false;
-  if (f === feeds.health && sentences() !== said) for (const name of ['cluster', 'ring', 'moves', 'hot', 'groups']) feeds[name].asked = 0; // so that the page does not contradict the new sentence
+  if (f === feeds.health && sentences() !== said) for (const name of ['cluster', 'ring', 'moves', 'hot']) feeds[name].asked = 0; // so that the page does not contradict the new sentence
   tick();
   if (before.some((x, i) => x !== [f.data, f.denied, f.error][i])) changed();
 }

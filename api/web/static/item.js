@@ -8,8 +8,7 @@ import { redraw } from './route.js';
 
 export const MOST = 64 << 10; // bytes that are shown
 
-// The content types of protected keys. Nodes refuse ordinary writes of these.
-const COUNTER = 'application/vnd.ringkv.journal;id=', OF_GROUP = ['application/vnd.ringkv.position', 'application/vnd.ringkv.group'];
+const COUNTER = 'application/vnd.ringkv.journal;id=', OF_GROUP = /^application\/vnd\.ringkv\.(position|group)$/;
 
 // open is the key that is shown, with what the node answered.
 export const open = { key: '', error: null, item: null, mode: '' };
@@ -43,9 +42,9 @@ export async function readItem(key) {
   };
 }
 
-// protection says what changes a protected item, "" for any other.
-export const protection = item => item.type.startsWith(COUNTER) ? 'This is a journal’s counter. Only appends and “ringkv journal delete” change it.'
-  : OF_GROUP.includes(item.type) ? 'This key belongs to a consumer group. Only its workers and “ringkv group” change it.' : '';
+// protection is "" unless nodes refuse edits of the item.
+export const protection = item => item.type.startsWith(COUNTER) ? 'Only appends and “ringkv journal” change a counter.'
+  : OF_GROUP.test(item.type) ? 'Only workers and “ringkv group” change a group’s key.' : '';
 
 // readOnly returns why the editor must not change an item, "" if it may. Edited as text, a collection would lose its lengths and its order.
-export const readOnly = item => protection(item) || (item.collection ? 'Change it through the Redis port' : item.text == null ? 'Only text can be changed here' : '');
+export const readOnly = item => item.collection ? 'Change it through the Redis port' : item.text == null ? 'Only text can be changed here' : '';

@@ -68,8 +68,8 @@ function actions(item) {
   const entry = entryOf(item.key), journal = item.counter ? { prefix: `${item.key}/` } : entry && { prefix: entry.folder, upto: entry.number };
   const toTable = journal && h('a', { class: 'btn main', href: link('keys', journal) }, entry ? 'Show in the journal' : 'Show the journal');
   const watch = h('a', { class: 'btn', href: link('watch', { key: item.key }) }, 'Watch it');
-  if (protection(item)) return [h('div', { class: 'row' }, toTable, watch), h('p', { class: 'muted quiet' }, protection(item))];
-  if (!mayWrite(item.key)) return [toTable && h('div', { class: 'row' }, toTable), h('p', { class: 'muted quiet' }, `This token lacks the permission to write ${showKey(item.key)}.`)];
+  const refusal = mayWrite(item.key) ? protection(item) : `This token lacks the permission to write ${showKey(item.key)}.`;
+  if (refusal) return [h('div', { class: 'row' }, toTable, watch), h('p', { class: 'muted quiet' }, refusal)];
   return [h('div', { class: 'row' }, toTable, h('button', { class: journal ? 'btn' : 'btn main', disabled: !!readOnly(item), title: readOnly(item) || null, onclick: () => changeValue(item) }, 'Change…'),
     watch, h('button', { class: 'btn danger last', onclick: () => deleteKey(item) }, 'Delete…')),
   journal && h('p', { class: 'muted quiet' }, `Changing or deleting ${entry ? 'an entry' : 'the counter'} can stop the journal’s consumers. To correct an entry, append another.`)];

@@ -31,7 +31,7 @@ function draw() {
       ringFigure(feeds.ring.data, nodes, feeds.moves.data, nodes.has(selected) ? selected : null),
       h('section', { 'aria-label': 'Figures' }, totals(feeds.hot.data, feeds.ring.data), figures({ nodes, stats: feeds.stats.data, problems, selected }),
         whyNoFigures(), nodes.size > MANY && tiles(nodes, problems, selected), checks(health?.checks || []))),
-    groupsPanel(feeds.groups.error ? [] : feeds.groups.data?.groups, health?.consumer_groups),
+    groupsPanel(!feeds.groups.error && feeds.groups.data?.groups, health?.consumer_groups),
   ];
 }
 
