@@ -4309,7 +4309,16 @@ def _list_groups(client: _Requester, op: str, timeout: Optional[Seconds]) -> Lis
         if e.code == "method_not_allowed":
             raise _upgrade_pending(op) from None
         raise
-    return [ConsumerGroup(g["positions"], g["journals"], g.get("effects"), g.get("id", ""), g["state"], g["version"]) for g in found]
+    return [_listed_group(g) for g in found]
+
+
+def _listed_group(fields: Dict[str, Any]) -> ConsumerGroup:
+    """Names that are not UTF-8 come in members of their own, in base64."""
+    positions, journals = (_text(_from_json(fields, name) or b"") for name in ("positions", "journals"))
+    effects = fields.get("effects")
+    if effects is not None:
+        effects += [_text(base64.b64decode(prefix)) for prefix in fields.get("effects_b64", ())]
+    return ConsumerGroup(positions, journals, effects, fields.get("id", ""), fields["state"], fields["version"])
 
 
 def _journal_id(counter: Optional[Item]) -> Optional[str]:

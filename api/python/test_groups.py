@@ -29,6 +29,14 @@ class DefinitionTest(CommandTest):
         return [f"{number}.{entry.version}" for number, entry in enumerate(written, 1)]
 
 
+class TestList(DefinitionTest):
+    def test_names_may_be_any_bytes(self):
+        key = b"\xff/group/journals"
+        self.kv.put(key, b"../\xfe/")
+        self.addCleanup(self.kv.delete, key)
+        self.assertIn((self.at + "\udcff/", self.at + "\udcfe/"), [(group.positions, group.journals) for group in self.kv.groups()])
+
+
 class TestCreation(DefinitionTest):
     def test_definition(self):
         self.start(effects=["seen/", b"sum"])

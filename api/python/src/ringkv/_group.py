@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import heapq
 import itertools
@@ -11,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Callable, Dict, Iterable, Iterator, List, Optional, Protocol, Sequence, Tuple
 
 from ._batches import _BatchClient
-from ._encoding import Data, Seconds, _MAX_INT, _bytes, _entry_key, _entry_number, _full, _has_tag, _quoted, _text
+from ._encoding import Data, Seconds, _MAX_INT, _bytes, _entry_key, _entry_number, _from_json, _full, _has_tag, _quoted, _text
 from ._errors import ConflictError, CursorTooOldError, InvalidRequestError, OutcomeUnknownError, UnavailableError
 from ._journal import _COUNTER_TYPE, _GROUP_TYPE, _Journal, _POSITION_TYPE
 from ._journal_errors import JournalChangedError
@@ -54,7 +55,16 @@ def _list_groups(client: _Requester, op: str, timeout: Optional[Seconds]) -> Lis
         if e.code == "method_not_allowed":
             raise _upgrade_pending(op) from None
         raise
-    return [ConsumerGroup(g["positions"], g["journals"], g.get("effects"), g.get("id", ""), g["state"], g["version"]) for g in found]
+    return [_listed_group(g) for g in found]
+
+
+def _listed_group(fields: Dict[str, Any]) -> ConsumerGroup:
+    """Names that are not UTF-8 come in members of their own, in base64."""
+    positions, journals = (_text(_from_json(fields, name) or b"") for name in ("positions", "journals"))
+    effects = fields.get("effects")
+    if effects is not None:
+        effects += [_text(base64.b64decode(prefix)) for prefix in fields.get("effects_b64", ())]
+    return ConsumerGroup(positions, journals, effects, fields.get("id", ""), fields["state"], fields["version"])
 
 
 def _journal_id(counter: Optional[Item]) -> Optional[str]:
