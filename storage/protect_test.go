@@ -196,3 +196,30 @@ func TestArgumentsOfProtectionNeedItsLevel(t *testing.T) {
 		})
 	}
 }
+
+func TestProtectionAllocatesNothing(t *testing.T) {
+	allocations := func(protect bool, write func(seq uint64) *command.Command) float64 {
+		r, seq := newReplica(t, 0), uint64(0)
+		b := r.e.Batch()
+		defer b.Discard()
+		return testing.AllocsPerRun(500, func() {
+			seq++
+			entry := command.Append(nil, write(seq))
+			if protect {
+				command.Protect(entry)
+			}
+			_, err := r.p.Apply(b, seq, 1, entry)
+			r.must(err)
+		})
+	}
+	for name, write := range map[string]func(seq uint64) *command.Command{
+		"put": func(uint64) *command.Command {
+			return &command.Command{Kind: command.KindPut, Key: []byte("k"), ContentType: "application/x-www-form-urlencoded; charset=utf-8"}
+		},
+		"append": func(seq uint64) *command.Command { return ledgerTxn(command.KindSingle, seq, appendOp()) },
+	} {
+		if without, with := allocations(false, write), allocations(true, write); with > without {
+			t.Errorf("a %s allocates %v times, and %v times without protection", name, with, without)
+		}
+	}
+}
