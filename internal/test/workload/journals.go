@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/check/journal"
 	"github.com/ringkv/ringkv/internal/test/serial"
 )
@@ -167,7 +168,7 @@ const (
 )
 
 // rewind sends a transfer that first sets the counter of a journal with entries to 0. It must fail, because it would replace entry 1.
-// If the counter is protected, a managed transfer follows that would replace the last entry.
+// If the counter is protected, a managed transfer tries the same.
 func (j *journals) rewind(ctx context.Context, c *worker, b *book) {
 	began := j.Now()
 	t := b.Begin(c.rng, began)
@@ -180,7 +181,8 @@ func (j *journals) rewind(ctx context.Context, c *worker, b *book) {
 	_, err := c.Transact(ctx, addLegs(client.NewTxn(AnyProtocol(c.rng)...).IfNumber(key, client.AtLeast(1)).Put(key, []byte("0")), t))
 	if errors.Is(err, client.ErrProtected) {
 		j.Add("puts of a protected counter", 1)
-		_, err = c.Transact(ctx, addLegs(client.NewTxn(append(AnyProtocol(c.rng), client.Managed())...).Add(key, -1), t))
+		managed := client.NewTxn(append(AnyProtocol(c.rng), client.Managed())...)
+		_, err = c.Transact(ctx, addLegs(managed.PutAs(key, keyformat.AdoptedID.CounterType(), []byte("0")), t))
 	}
 	if errors.Is(err, client.ErrNotAJournal) || errors.Is(err, client.ErrUpgradePending) { // the feature level has just risen
 		c = c.exempt()
