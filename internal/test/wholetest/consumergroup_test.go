@@ -108,7 +108,10 @@ func (g *consumerGroup) appendTo(ctx context.Context, c *client.Client, rng *ran
 
 // work runs one worker. An entry that takes effect twice makes the count of its journal too high.
 func (g *consumerGroup) work(ctx context.Context, c *client.Client) {
-	group := client.Group{Journals: groupPrefix + "journals/", Positions: groupPositions, MaxLag: maxLag, OnProblem: g.onProblem}
+	group := client.Group{
+		Journals: groupPrefix + "journals/", Positions: groupPositions, Effects: []string{groupPrefix + "handled/"},
+		MaxLag: maxLag, OnProblem: g.onProblem,
+	}
 	err := c.Consume(ctx, group, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
 		if e.Journal == groupJournal(0) {
 			routine.Sleep(ctx, time.Duration(g.hangsUntil.Load())-g.now())

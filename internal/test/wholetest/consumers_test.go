@@ -28,11 +28,12 @@ func TestGroupWithLeastPermissions(t *testing.T) {
 					addrs = append(addrs, n.http())
 				}
 				worker := w.newClient(w.desk, client.Config{Nodes: addrs, Token: token.Token}).WithPrefix("shop/")
-				group := client.Group{Journals: "ledger/", Positions: "points/at/", OnProblem: func(p client.JournalProblem) {
+				group := client.Group{Journals: "ledger/", Positions: "points/at/", Effects: []string{"points/"}}
+				group.OnProblem = func(p client.JournalProblem) {
 					if p.Kind != client.ProblemFailing {
 						t.Errorf("%+v", p)
 					}
-				}}
+				}
 				count := func(_ context.Context, tx *client.Tx, e client.GroupEntry) error {
 					tx.Add("points/"+e.Name, 1, client.AtLeast(e.Position.Number), client.AtMost(e.Position.Number))
 					tx.Add("points/total", 1)

@@ -80,6 +80,8 @@ func TestWholeNodes(t *testing.T) {
 		}
 	}
 	switch {
+	case *groupsFlag:
+		t.Skip("the flags ask for runs of groups")
 	case *runsFlag > 0 || *durationFlag > 0:
 		hunt(t)
 	case *seedFlag != 0 && *largeFlag:
@@ -158,7 +160,7 @@ func runRegressions(t *testing.T) {
 }
 
 // hunt runs seeds until the flags say to stop, and prints a summary every minute and at the end.
-func hunt(t *testing.T) {
+func hunt(t *testing.T) counts {
 	next := *seedFlag
 	if next == 0 {
 		next = seed.NewBase(t) + 1
@@ -182,13 +184,20 @@ func hunt(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(total)) {
 		fmt.Printf("%9d  %s\n", total[name], name)
 	}
+	return total
 }
 
 // runInChild runs a seed in a process of its own, so that a panic or a deadlock is a failure of that seed. It adds the run's counts to total.
 func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bool) {
-	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestWholeNodes$", "-test.timeout=0",
-		fmt.Sprint("-seed=", seed), "-only="+only, fmt.Sprint("-keep=", *keepFlag), fmt.Sprint("-large=", *largeFlag), fmt.Sprint("-crowds=", *crowdsFlag),
-		fmt.Sprint("-reads-only=", *readsFlag), fmt.Sprint("-queries-only=", *queriesFlag))
+	test, flags := "TestWholeNodes", []string{
+		"-only=" + only, fmt.Sprint("-large=", *largeFlag), fmt.Sprint("-crowds=", *crowdsFlag),
+		fmt.Sprint("-reads-only=", *readsFlag), fmt.Sprint("-queries-only=", *queriesFlag),
+	}
+	if t.Name() == groupsTest {
+		test, flags = groupsTest, []string{"-groups"}
+	}
+	flags = append(flags, fmt.Sprint("-seed=", seed), fmt.Sprint("-keep=", *keepFlag))
+	child := exec.CommandContext(t.Context(), os.Args[0], append([]string{"-test.run=^" + test + "$", "-test.timeout=0"}, flags...)...)
 	scratch := scratchDir(t)
 	defer os.RemoveAll(scratch)
 	child.Env = append(os.Environ(), scratchVariable+"="+scratch)
@@ -207,8 +216,8 @@ func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bo
 		}
 	}
 	if err != nil {
-		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/test/wholetest %s\n%s",
-			seed, err, strings.Join(child.Args[3:], " "), &report)
+		t.Errorf("seed %d failed (%v); to repeat its faults: go test ./internal/test/wholetest -v -run %s %s\n%s",
+			seed, err, test, strings.Join(flags, " "), &report)
 	}
 	return err == nil
 }

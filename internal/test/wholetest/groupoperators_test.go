@@ -1,0 +1,260 @@
+//go:build unix
+
+package wholetest
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/cmd/ringkv/archive"
+	"github.com/ringkv/ringkv/cmd/ringkv/rollback"
+	"github.com/ringkv/ringkv/internal/keyformat"
+	"github.com/ringkv/ringkv/internal/routine"
+)
+
+// lateWrite is how long after the end of a command its last write may still take effect.
+const lateWrite = 30 * time.Second
+
+// observe is the only one who takes snapshots, so they have an order.
+func (p *program) observe() {
+	for routine.Sleep(p.ctx, between(p.rng, 0, 2*time.Second)) {
+		began := p.now()
+		file, err := takeShopBackup(p.ctx, p.c)
+		if err != nil {
+			continue
+		}
+		if s, err := readShopSnapshot(file, began); err == nil {
+			p.judge.judge(s)
+		}
+	}
+}
+
+// retain trims or deletes some journals. Half the time it names only one of the groups, as an old job would.
+func (p *program) retain() {
+	positions := pick(p.rng, nil, []string{groupA.positions()})
+	var keys []string
+	for range 3 {
+		keys = append(keys, fmt.Sprintf("%s{%d}", shopJournals, p.rng.IntN(p.plan.journals)))
+	}
+	var batch *client.JournalBatch
+	if p.rng.IntN(2) == 0 {
+		batch, _ = p.c.ReadJournalBatch(p.ctx, keys) // without one, each call reads for itself
+	}
+	for _, key := range keys {
+		if key == shopJournals+lasting || p.rng.IntN(3) == 0 {
+			done, err := p.c.Trim(p.ctx, key, client.TrimOptions{Keep: 1 + p.rng.Int64N(2), Positions: positions, Batch: batch})
+			p.noteRetention("a trim of "+key, done, err)
+			p.add(countTrimmed, int(done.Deleted))
+			continue
+		}
+		done, err := p.c.DeleteJournal(p.ctx, key, client.DeleteJournalOptions{Positions: positions, Batch: batch})
+		if p.noteRetention("a delete of "+key, done, err); done.Deleted {
+			p.add(countDeletedJournals, 1)
+		}
+	}
+}
+
+func (p *program) noteRetention(what string, result any, err error) {
+	if p.plan.upgrades && strings.Contains(fmt.Sprint(err), `"ringkv journal adopt"`) { // a counter of 0.9.0 whose entries have expired
+		return
+	}
+	if p.succeeded(what, err, client.ErrConditionFailed, client.ErrJournalChanged) {
+		p.note("%s: %+v", what, result)
+	}
+}
+
+// restore restores or imports a prefix of an earlier snapshot in its place, in one of the ways.
+func (p *program) restore() {
+	s, g := p.judge.earlier(p.rng), pick(p.rng, shopGroups...)
+	prefix := pick(p.rng, shopFolder, shopFolder, shopJournals, shopJournals+p.drawJournal(), string(g), g.positions(), g.done(), g.sums())
+	if s.hasTwinIn(p.judge.latest()) {
+		return
+	}
+	way, err := p.sendBackup(s, prefix, prefix)
+	what := fmt.Sprintf("a restore of %s from %.4f %s", prefix, s.began.Seconds(), way)
+	if p.plan.upgrades && strings.Contains(fmt.Sprint(err), "--effects") { // they are unknown until the group is adopted
+		p.note("%s: %v", what, err)
+		return
+	}
+	if p.succeeded(what, err, client.ErrRestoreIncomplete) || errors.Is(err, client.ErrRestoreIncomplete) {
+		p.note("%s has ended", what)
+		p.add(countRestores, 1)
+	}
+}
+
+func (p *program) sendBackup(s *shopSnapshot, prefix, into string) (way string, _ error) {
+	if p.rng.IntN(3) == 0 {
+		return "by a node", errorOf(p.c.ImportBackup(p.ctx, bytes.NewReader(s.file), prefix, into))
+	}
+	o := restoreOptions{Prefix: prefix, Into: into, Overwrite: p.rng.IntN(2) == 0, Import: p.rng.IntN(2) == 0}
+	return fmt.Sprintf("with %+v", o), restoreAsTheCommand(p.ctx, p.c, s.file, o)
+}
+
+// rollBack returns a group to a snapshot or to its start. It prefers a group that another rollback has left, or is still working on.
+func (p *program) rollBack() {
+	now, g := p.judge.latest(), pick(p.rng, shopGroups...)
+	for _, other := range shopGroups {
+		if v := now.groups[other]; v.adopted() && (!v.active() || v.damaged) && p.rng.IntN(2) == 0 {
+			g = other
+		}
+	}
+	source := p.judge.earlier(p.rng)
+	if p.rng.IntN(12) == 0 {
+		source = nil
+	}
+	if p.judge.knows(g) && (source == nil || !source.groups[g].damaged) {
+		_ = p.rollBackTo(g, source, p.rng.IntN(2) == 0)
+	}
+}
+
+// rollBackTo does what "ringkv group rollback" does. A nil source is the group's start.
+func (p *program) rollBackTo(g shopGroup, source *shopSnapshot, acceptLoss bool) error {
+	request := rollback.Request{Positions: g.positions(), AcceptLoss: acceptLoss}
+	call, what := &rollbackCall{ended: never}, fmt.Sprintf("a rollback of %s to its start", g)
+	if source != nil {
+		request.Source = &rollback.Source{Prefix: shopRoot, Items: func(yield func(client.Item, error) bool) {
+			archive.Items(bytes.NewReader(source.file), "", "")(yield)
+		}}
+		call.source, what = source.groups[g], fmt.Sprintf("a rollback of %s to %.4f", g, source.began.Seconds())
+	}
+	plan, err := rollback.Prepare(p.ctx, p.c, request)
+	if !p.succeeded(what, err) {
+		return err
+	}
+	p.note("%s begins: %+v", what, plan.Count)
+	call.reported = plan.Count.Lost
+	if plan.Count.Uncounted {
+		call.reported = uncounted
+	}
+	if !acceptLoss {
+		call.reported = 0
+	}
+	account := p.judge.accounts[g]
+	p.judge.tell(func() {
+		account.rollbacks, account.replayed = append(account.rollbacks, call), account.replayed || source == nil
+	})
+	count, err := plan.Run(p.ctx)
+	p.judge.tell(func() {
+		call.ended = p.now()
+		if err != nil {
+			call.ended += lateWrite
+		}
+	})
+	_, refused := errors.AsType[*rollback.RefusedError](err)
+	switch {
+	case p.succeeded(what, err):
+		p.note("%s has ended: %+v", what, count)
+		p.add(countRollbacks, 1)
+	case errors.Is(err, rollback.ErrOverridden):
+		p.add(countOverridden, 1)
+	case refused:
+		p.add("groups: rollbacks that have turned back", 1)
+	default:
+		p.add(countInterrupted, 1)
+	}
+	return err
+}
+
+// skipStopped does what "ringkv group skip" does, in each journal of a group that has stopped at missing entries, or fails for ever.
+func (p *program) skipStopped(g shopGroup) {
+	if !p.judge.knows(g) {
+		return
+	}
+	group := p.settings(g, "")
+	for journal, err := range p.c.Journals(p.ctx, group) {
+		if !p.succeeded("a list of journals", err) {
+			return
+		}
+		if journal.Problem == nil || journal.Problem.Kind == client.ProblemChanged {
+			continue
+		}
+		position := journal.Last - journal.Backlog()
+		skipped, err := p.obstacles(journal.Name, position)
+		if err != nil || len(skipped) == 0 {
+			continue
+		}
+		p.judge.tell(func() {
+			for _, value := range skipped {
+				p.judge.accounts[g].skipped[value] = true
+			}
+		})
+		err = p.c.Resume(p.ctx, group, journal, client.JournalPosition{Number: position + int64(len(skipped))})
+		if what := fmt.Sprintf("a skip of %v in %s of %s", skipped, journal.Name, g); p.succeeded(what, err, client.ErrConditionFailed) {
+			p.note("%s", what)
+			p.add(countSkipped, len(skipped))
+		}
+	}
+}
+
+// obstacles returns the values right after a position whose entries are gone, or cannot be handled.
+func (p *program) obstacles(name string, position int64) (values []string, _ error) {
+	key := shopJournals + name
+	read := client.NewTxn().List(client.Range{Prefix: shopLog + name + "/"}, api.MaxListLimit)
+	r, err := p.c.Transact(p.ctx, read.List(client.Range{Prefix: key + "/0"}, api.MaxListLimit))
+	if err != nil {
+		return nil, err
+	}
+	var all lives
+	for _, item := range r.Results[0].Items {
+		if err := all.add(item.Value); err != nil {
+			return nil, err
+		}
+	}
+	for _, value := range all.last()[min(int(position), len(all.last())):] {
+		exists := slices.ContainsFunc(r.Results[1].Items, func(item client.Item) bool { return string(item.Value) == value })
+		if exists && !strings.HasPrefix(value, poisonEntry) {
+			break
+		}
+		values = append(values, value)
+	}
+	return values, nil
+}
+
+// repair does what the warnings of health advise.
+func (p *program) repair() {
+	s := p.judge.latest()
+	if s.has(nestedJournal) {
+		p.succeeded("a delete of the nested journal", errorOf(p.c.DeleteJournal(p.ctx, nestedJournal, client.DeleteJournalOptions{})))
+	}
+	for _, g := range shopGroups {
+		v := s.groups[g]
+		if v.damaged || v.State == keyformat.RollingBack {
+			_ = p.rollBackTo(g, p.judge.lastJudged(g), true) // the next start tries again
+			continue
+		}
+		p.skipStopped(g)
+		for _, name := range v.changed {
+			p.settleChanged(s, g, name)
+		}
+	}
+	routine.Sleep(p.ctx, 3*time.Second) // until a snapshot shows the repairs
+}
+
+// settleChanged lets a changed journal continue after the last entry that has taken effect.
+func (p *program) settleChanged(s *shopSnapshot, g shopGroup, name string) {
+	p.add("groups: changed journals", 1)
+	values := s.present(name)
+	if values == nil {
+		p.succeeded("a delete of positions", errorOf(p.c.DeleteJournal(p.ctx, shopJournals+name, client.DeleteJournalOptions{})), client.ErrConditionFailed)
+		return
+	}
+	for len(values) > 0 && s.groups[g].done[values[len(values)-1]] == 0 {
+		values = values[:len(values)-1]
+	}
+	p.judge.tell(func() {
+		for _, value := range values {
+			p.judge.accounts[g].skipped[value] = true
+		}
+	})
+	group := p.settings(g, "")
+	journal, err := p.c.JournalStatus(p.ctx, group, name)
+	if err == nil && journal.Problem != nil && journal.Problem.Kind == client.ProblemChanged {
+		p.succeeded("a skip with --to", p.c.Resume(p.ctx, group, journal, client.JournalPosition{Number: int64(len(values))}), client.ErrConditionFailed)
+	}
+}
