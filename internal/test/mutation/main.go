@@ -40,7 +40,7 @@ func main() {
 	flag.StringVar(&o.only, "only", "", `try only the guards whose "FILE FUNCTION" matches this regular expression`)
 	flag.StringVar(&o.tests, "tests", "", "try the guards only with the tests that match this regular expression")
 	flag.Usage = func() {
-		fmt.Fprintln(os.Stderr, "usage, in the root of the repository: go run ./internal/test/mutation [FLAG...] [mutations | fixes | pairs | NAME... | guards [AREA...]]")
+		fmt.Fprintln(os.Stderr, "usage, in the root of the repository: go run ./internal/test/mutation [FLAG...] [mutations | fixes | pairs | NAME... | TEST | guards [AREA...]]")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
@@ -99,15 +99,15 @@ func run(ctx context.Context, o options, out io.Writer) (err error) {
 	return failures
 }
 
-// choose returns the bugs that have one of the names, or are in a list that has.
+// choose returns the bugs that have one of the names, or whose list or test has.
 func choose(all []*bug, names []string) ([]*bug, error) {
 	for _, name := range names {
-		if !slices.ContainsFunc(all, func(b *bug) bool { return b.name == name || b.list == name }) {
-			return nil, fmt.Errorf("%q is neither a list (%s) nor the name of a bug in internal/test/mutation/*.txt", name, strings.Join(lists[:], ", "))
+		if !slices.ContainsFunc(all, func(b *bug) bool { return b.name == name || b.list == name || b.test == name }) {
+			return nil, fmt.Errorf("%q is neither a list (%s) nor the name or the test of a bug in internal/test/mutation/*.txt", name, strings.Join(lists[:], ", "))
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(b *bug) bool {
-		return len(names) > 0 && !slices.Contains(names, b.name) && !slices.Contains(names, b.list)
+		return len(names) > 0 && !slices.Contains(names, b.name) && !slices.Contains(names, b.list) && !slices.Contains(names, b.test)
 	}), nil
 }
 

@@ -29,6 +29,7 @@ func tests() []test {
 	return []test{
 		{"internal/test/sim", "TestSim", "-seed=%d", nil, `_test\.go:\d+: seed \d+, at [^ ]+: (.*)`},
 		{"internal/test/wholetest", "TestWholeNodes", "-seed=%d", nil, failure},
+		{"internal/test/wholetest", "TestGroupsHandleEachEntryOnce", "-seed=%d", []string{"-groups"}, failure},
 		{"internal/test/wholetest", "TestPromotionStartsNoBuild", "", nil, failure},
 		{"internal/test/wholetest", "TestPausedNodesBeginNoAbandonedWrite", "", nil, failure},
 		{"internal/test/wholetest", "TestVacuumErases", "-erasure-seed=%d", []string{"-erasure-runs=1"}, failure},
