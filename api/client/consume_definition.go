@@ -39,8 +39,8 @@ func (w *worker) followDefinition(ctx context.Context) error {
 // mayHandle reports whether the worker may handle entries under a definition.
 func (w *worker) mayHandle(d definition) bool { return d.active() && d.declares(w.effects) }
 
-// noteDefinition lets turns begin only if the worker may handle entries, and reports that. A new version requests a scan, because a rollback
-// may have moved any position back.
+// noteDefinition lets turns begin only if the worker may handle entries, and reports that. A new version requests a scan, because a
+// rollback may have moved any position back.
 func (w *worker) noteDefinition(d definition) (handles bool) {
 	handles = w.mayHandle(d)
 	w.queue.hold(!handles)

@@ -145,7 +145,7 @@ func (c *Client) addEffects(d *definition, g *Group) {
 // storeDefinition replaces the definition that d was read from, and gives the group an ID and its tally if it lacks them. It returns nil
 // too if somebody else has been faster, so read the definition again. Errors: *Error; ErrUpgradePending.
 func (c *Client) storeDefinition(ctx context.Context, g *Group, d definition) error {
-	write := NewTxn(Managed()).IfVersion(g.definitionKey(), d.version)
+	write := NewTxn(Managed(), ExactlyOnce()).IfVersion(g.definitionKey(), d.version)
 	if d.ID == "" {
 		tally := g.Positions + keyformat.GroupEnded
 		old, err := c.Get(ctx, tally)

@@ -12,8 +12,8 @@ import (
 )
 
 // DeleteGroup deletes a consumer group: its positions, its problems, its definition and its report. Retention then no longer keeps entries
-// for it. Its journals and its effects stay. positions is Group.Positions, for which the token needs read and write. After an error, call it
-// again. Without a definition, it deletes a position that a stalled worker has committed after an earlier call.
+// for it. Its journals and its effects stay. positions is Group.Positions, for which the token needs read and write. After an error, call
+// it again. Without a definition, it deletes a position that a stalled worker has committed after an earlier call.
 //
 // Errors: *Error; ErrConditionFailed while workers run; ErrNotFound; ErrUpgradePending.
 func (c *Client) DeleteGroup(ctx context.Context, positions string) (err error) {

@@ -47,7 +47,7 @@ func (e *JournalChangedError) cause() string {
 	at := e.Position
 	if e.version == 0 {
 		return fmt.Sprintf("its counter is %d, below position %v: a restore or a writer has reset it. "+
-			"If there are entries above the counter, first follow docs/stopped-journals.md to set it to the number of the highest one",
+			"If there are entries above the counter, a managed transaction must first set it to the number of the highest one",
 			e.counter, at)
 	}
 	return fmt.Sprintf("entry %d has version %d, not %d: a restore or a writer has replaced it", at.Number, e.version, at.Version)

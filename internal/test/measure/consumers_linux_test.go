@@ -180,7 +180,7 @@ func TestStartFromNow(t *testing.T) {
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
-		began := time.Now()
+		began, cpu := time.Now(), cpuTime(f, os.Getpid())
 		for range workers {
 			worker := f.Client()
 			running.Go(func() {
@@ -199,14 +199,15 @@ func TestStartFromNow(t *testing.T) {
 			t.Error(err)
 		}
 		first, err := watch.Next(ctx)
-		took := time.Since(began)
+		took, tookCPU := time.Since(began), cpuTime(f, os.Getpid())-cpu
 		stop()
 		running.Wait()
 		watch.Close()
 		if err != nil || string(first.Value) != "new" {
 			t.Fatalf("the first effect is %q: %v", first.Value, err)
 		}
-		t.Logf("%d journals, %d workers: the first new entry was handled after %.1f s", *nowJournals, workers, took.Seconds())
+		t.Logf("%d journals, %d workers: the first new entry was handled after %.1f s, and %.1f s of CPU in nodes and clients",
+			*nowJournals, workers, took.Seconds(), tookCPU.Seconds())
 	}
 }
 
