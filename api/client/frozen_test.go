@@ -214,7 +214,7 @@ var steps = map[string]step{
 		return expect(err, api.ErrNoRoute)
 	}},
 	"ImportBackupWith": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {
-		_, err := c.ImportBackupWith(ctx, strings.NewReader("x"), client.ImportBackupOptions{Prefix: "a/", AllowRepeats: true})
+		_, err := c.ImportBackupWith(ctx, strings.NewReader("x"), client.ImportBackupOptions{Prefix: "a/", IgnoreGroups: true})
 		return expect(err, api.ErrNoRoute)
 	}},
 	"LoadStandby": {unsafe: true, call: func(ctx context.Context, c *client.Client) error {

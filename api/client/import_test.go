@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -42,6 +43,27 @@ func mustCount(t *testing.T, c *client.Client, want int) {
 	if n, err := c.Count(t.Context(), ""); err != nil || n != want {
 		t.Errorf("%d keys, want %d: %v", n, want, err)
 	}
+}
+
+func TestImportLeavesOutProtectedKeys(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		c := newClient(t, client.Config{Nodes: newCluster(t, 1).Addrs()})
+		if _, err := c.Transact(t.Context(), client.NewTxn().Append("{t}log", nil)); err != nil {
+			t.Fatal(err)
+		}
+		var named []string
+		r, err := c.Import(t.Context(), itemsOf(
+			client.Item{Key: "{t}a"}, client.Item{Key: "{t}log", Value: []byte("9")}, client.Item{Key: "{t}b"},
+			client.Item{Key: "{t}at", Value: []byte("1@0"), ContentType: keyformat.TypePosition}, client.Item{Key: "{t}c"},
+		), client.ImportOptions{OnProtected: func(key string) { named = append(named, key) }})
+		if !errors.Is(err, client.ErrRestoreIncomplete) || r != (client.ImportResult{Written: 3, Protected: 2}) || fmt.Sprint(named) != "[{t}log {t}at]" {
+			t.Errorf("%+v, %q: %v", r, named, err)
+		}
+		if counter, err := c.Get(t.Context(), "{t}log"); err != nil || string(counter.Value) != "1" {
+			t.Errorf("the counter is %+v: %v", counter, err)
+		}
+		mustCount(t, c, 5)
+	})
 }
 
 // TestImportAndExport copies a cluster with everything that an item has.

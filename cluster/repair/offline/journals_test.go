@@ -11,6 +11,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/repair/offline"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/badgerdb"
 	"github.com/ringkv/ringkv/storage/command"
@@ -78,6 +79,36 @@ func TestSalvageSettlesAppendsAndPatches(t *testing.T) {
 		if !maps.Equal(got, want) || strings.Contains(report, a+"log") == bothVoted {
 			t.Errorf("both have voted: %t; salvaged %v, want %v\n%s", bothVoted, got, want, report)
 		}
+	}
+}
+
+func TestSalvagedCounterKeepsItsMark(t *testing.T) {
+	w := newWorld(t, 1)
+	g := w.groups[0]
+	key := []byte("{" + w.newKey(g) + "}log")
+	for _, c := range []*command.Command{
+		w.about(&transfer{id: command.TxnID{Node: 1, Incarnation: 1, Seq: 1}, groups: w.groups[:1]}, command.KindSingle, func(x *command.Txn) {
+			x.Prepare = &command.Prepare{
+				Protocol: command.Single, Participants: []ring.PartitionID{0}, Partitions: partitions, StartTS: 1, Protects: true,
+				Then: []command.TxnOp{{Kind: command.OpAppend, Key: key, Range: command.JournalRange(key), Edit: &command.Edit{MaxBytes: 100, Journal: 7}}},
+			}
+		}),
+		{Kind: command.KindPut, Key: key, Value: []byte("9")}, // the partition refuses it
+	} {
+		c.Level = feature.ProtectedKeys
+		g.propose(c)
+	}
+	g.deposed, g.has[0] = -1, len(g.entries)
+	var file bytes.Buffer
+	must(offline.Salvage(t.Context(), []*offline.Node{w.stopped(0)}, &file))
+	var counter string
+	eachItemOf(t, &file, func(it *command.RestoredItem) {
+		if bytes.Equal(it.Key, key) {
+			counter = string(it.Value) + " " + it.ContentType
+		}
+	})
+	if want := "1 " + keyformat.JournalID("7").CounterType(); counter != want {
+		t.Errorf("the counter is %q, want %q", counter, want)
 	}
 }
 

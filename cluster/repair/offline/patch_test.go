@@ -318,18 +318,23 @@ func (w *world) wrecked(i int) *offline.Node {
 // contentsOf returns the keys of a backup with their values.
 func contentsOf(t *testing.T, file io.Reader) (map[string]string, backupfile.Manifest) {
 	t.Helper()
+	values := make(map[string]string)
+	return values, eachItemOf(t, file, func(it *command.RestoredItem) { values[string(it.Key)] = string(it.Value) })
+}
+
+func eachItemOf(t *testing.T, file io.Reader, visit func(*command.RestoredItem)) backupfile.Manifest {
+	t.Helper()
 	r := must(backupfile.NewReader(file))
 	defer r.Close()
-	values := make(map[string]string)
 	for {
 		records, err := r.Next()
 		if errors.Is(err, io.EOF) {
-			return values, *r.Manifest
+			return *r.Manifest
 		}
 		if err == nil {
 			err = command.VisitRestored(records, func(r *command.RestoredRecord) error {
 				if r.Item != nil {
-					values[string(r.Item.Key)] = string(r.Item.Value)
+					visit(r.Item)
 				}
 				return nil
 			})

@@ -13,6 +13,9 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
 )
 
+var errSalvageLacksData = errors.New(`the backup was written and can be restored, but it lacks data: see "What may be missing" above. ` +
+	`A consumer group then needs "ringkv group rollback"`)
+
 func (a *app) salvageCommand() *cobra.Command {
 	var temp string
 	var file cli.OutFile
@@ -32,6 +35,10 @@ the file into a new cluster with "ringkv restore".
 The exit code is 4 if the backup was written, but the command has found a loss.
 With exit code 0, the last writes may still be missing, if only the lost nodes
 had them.
+
+If anything is missing, the positions and effects of a consumer group may not
+match. Before you start its workers, return it to an older backup with
+"ringkv group rollback".
 
 The command refuses an existing output file, unless you add --overwrite.
 Nothing is written to the directories. The command works on a copy, which needs
@@ -74,7 +81,7 @@ func (a *app) salvageTo(ctx context.Context, dirs []string, temp string, file *c
 		return fmt.Errorf("no backup was written: %w", err)
 	}
 	if foundLoss {
-		return &cli.CodedError{Code: cli.ExitCondition, Err: errors.New(`the backup was written and can be restored, but it lacks data: see "What may be missing" above`)}
+		return &cli.CodedError{Code: cli.ExitCondition, Err: errSalvageLacksData}
 	}
 	return nil
 }

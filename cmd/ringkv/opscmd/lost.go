@@ -33,6 +33,10 @@ The output says how many of the lost keys "ringkv salvage" would recover, some
 with older values. After --yes, salvage cannot recover them. To keep that
 option, first stop the node and copy its data directory.
 
+A consumer group that has lost positions or effects can repeat or miss entries.
+Return it to a backup with "ringkv group rollback". A lost journal of a group
+comes back only with "ringkv restore --ignore-groups", so do that first.
+
 The command refuses a partition if one of its replicas is healthy or does not
 answer. If the command fails midway, run it again.`,
 		Example: cli.Examples("ringkv lost", "ringkv lost --yes", "ringkv lost 7-5f3a9c01d2e4 --yes"),

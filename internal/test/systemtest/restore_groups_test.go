@@ -55,7 +55,7 @@ func (s *statements) saveShop() []string {
 	s.run("backup FILE", 0)
 	dir, export := s.TempDir(), filepath.Join(s.TempDir(), "export")
 	s.archive(dir)
-	s.must(nil, os.WriteFile(export, []byte(s.f.Ringkv("export")), 0o600))
+	s.must(nil, os.WriteFile(export, []byte(s.f.Ringkv("export", "shop/")), 0o600))
 	return []string{
 		"restore FILE --prefix shop/", "restore - --prefix shop/", "restore FILE --all-keys", "restore FILE --prefix shop/ --overwrite",
 		"restore " + dir + " --prefix shop/ --at latest", "restore " + dir + " --all-keys --at latest", "import " + export + " --overwrite",
@@ -132,8 +132,9 @@ func TestRestoreCreatesNoGroup(t *testing.T) {
 	}
 }
 
-// refuseUnknownEffects requires a group "shop/at/" that has not declared its effects, and has summed up summedJournal.
-func (s *statements) refuseUnknownEffects() {
+// refuseUnknownEffects requires a group "shop/at/" that has not declared its effects, and has summed up summedJournal. It
+// writes prefixes that begin with copies.
+func (s *statements) refuseUnknownEffects(copies string) {
 	for i, command := range s.saveShop() {
 		s.must(nil, s.c.Delete(s.Context(), "shop/plain"))
 		s.must(s.c.Put(s.Context(), summedTotal, []byte("99")))
@@ -143,7 +144,7 @@ func (s *statements) refuseUnknownEffects() {
 		s.wantValue("shop/plain", "text")
 		s.wantValue(summedTotal, "99")
 
-		into := "copy" + strconv.Itoa(i) + "/"
+		into := copies + strconv.Itoa(i) + "/"
 		s.run("restore FILE --prefix shop/ --into "+into, 0)
 		s.pay(into+"ledger/{7}", 20, 20)
 		s.want(into+"ledger/{7}", client.JournalPosition{}, "10 20")
@@ -153,11 +154,18 @@ func (s *statements) refuseUnknownEffects() {
 	csv := filepath.Join(s.TempDir(), "prices.csv")
 	s.must(nil, os.WriteFile(csv, []byte("key,value\nprice/1,5\n"), 0o600))
 	s.run("import "+csv, 0)
+}
+
+// refuseAtTheRoute follows refuseUnknownEffects.
+func (s *statements) refuseAtTheRoute() {
 	backup, err := os.ReadFile(s.file)
 	s.must(nil, err)
 	if _, err := s.c.ImportBackup(s.Context(), bytes.NewReader(backup), "shop/", ""); !errors.Is(err, client.ErrInvalid) {
 		s.Errorf("the route has answered %v", err)
 	}
+	s.must(s.c.ImportBackup(s.Context(), bytes.NewReader(backup), "shop/", "routed/"))
+	s.want("routed/ledger/{7}", client.JournalPosition{}, "10")
+	s.wantValue("routed/at/group/journals", "")
 }
 
 func TestRestoreRefusesUnknownEffects(t *testing.T) {
@@ -167,5 +175,43 @@ func TestRestoreRefusesUnknownEffects(t *testing.T) {
 	s := newStatements(t, f, c)
 	s.pay(summedJournal, 10, 10)
 	s.sumUpTo("10")
-	s.refuseUnknownEffects()
+	s.refuseUnknownEffects("copy")
+	s.refuseAtTheRoute()
+}
+
+// The same rules hold at a node of the latest release, at today's node below the feature level of protected keys, and above it.
+func TestRestoreDuringAnUpgrade(t *testing.T) {
+	tier.Search(t)
+	f := fleet.New(t, 1)
+	f.Extra = []string{"--partitions", "4"}
+	f.Use(fleet.Released(t), 0)
+	s := newStatements(t, f, f.StartAll())
+	f.Eventually("journals", func() bool {
+		_, err := s.c.Transact(t.Context(), client.NewTxn().Append(summedJournal, []byte("10")))
+		return err == nil
+	})
+	for key, value := range map[string]string{"shop/at/group/journals": "../ledger/", "shop/at/{7}": "1.0", summedTotal: "10"} {
+		s.must(s.c.Put(t.Context(), key, []byte(value)))
+	}
+	s.refuseUnknownEffects("released")
+
+	replaceBuild(f, 0, fleet.Binary(t))
+	s.must(s.c.Put(t.Context(), summedTotal, []byte("10")))
+	s.refuseUnknownEffects("pending")
+	s.refuseAtTheRoute()
+	if _, err := s.c.Groups(t.Context()); !errors.Is(err, client.ErrUpgradePending) {
+		t.Fatalf("the upgrade has finished by itself: %v", err)
+	}
+
+	f.Ringkv("upgrade", "finish")
+	f.Eventually("the new feature level", func() bool {
+		_, err := s.c.Groups(t.Context())
+		return err == nil
+	})
+	s.run("restore FILE --prefix shop/ --into finished/", 0)
+	for _, into := range []string{"released0/", "pending0/", "routed/", "finished/"} {
+		if _, err := s.c.Put(t.Context(), into+"ledger/{7}", []byte("0")); !errors.Is(err, client.ErrProtected) {
+			t.Errorf("the counter in %s has no mark: %v", into, err)
+		}
+	}
 }
