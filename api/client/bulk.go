@@ -229,7 +229,8 @@ func isTemporary(err error) bool {
 
 // isRefusal reports whether a node refuses something in the request itself, perhaps a single key of it.
 func isRefusal(err error) bool {
-	return errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrTooLarge) || errors.Is(err, api.ErrForbidden) || errors.Is(err, api.ErrProtected)
+	return errors.Is(err, api.ErrInvalid) || errors.Is(err, api.ErrTooLarge) || errors.Is(err, api.ErrForbidden) ||
+		errors.Is(err, api.ErrProtected)
 }
 
 // keyed returns err with the first key of its batch.

@@ -94,7 +94,9 @@ func TestRestoreParameters(t *testing.T) {
 		"?prefix=old/&into=newer/": `{"keys":3,"bytes":0,"skipped":46}`,
 		"?prefix=old/":             `{"keys":3,"bytes":0,"skipped":44}`, // under the same names
 		"?into=newer/":             `{"keys":3,"bytes":0,"skipped":6}`,
-		"?cursor=1":                `"code":"invalid_request"`,
+		"?prefix=old/&effects=a/&effects=b&ignore_groups": `"skipped":44`,
+		"?prefix=old/&effects=a/&effects=":                `query parameter effects is empty`,
+		"?cursor=1":                                       `"code":"invalid_request"`,
 	} {
 		s := newServer(t, server.Config{}, newFakeStore(), server.WithBackups(newFakeBackups()))
 		resp := do(t, s, call{method: http.MethodPost, target: "/v1/admin/restore" + query, body: "backup"}).Body.String()

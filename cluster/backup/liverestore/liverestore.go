@@ -1,5 +1,5 @@
 // Package liverestore writes the keys of a backup or an export into a cluster that is in use. It owns the rules for journals and consumer
-// groups, which DESIGN.md explains: a restore creates no group, leaves the cluster's groups alone, changes no counter and replaces no entry.
+// groups, which DESIGN.md explains: a restore creates and moves no group, changes no counter, and replaces no entry.
 //
 // A node and the command line both use it, each with a Cluster of its own. It reads no backup and verifies none. Its memory does not
 // grow with the number of keys.

@@ -57,8 +57,8 @@ func (r *Result) Err() error {
 		lines = append(lines, fmt.Sprintf("left out keys of %d more groups", len(groups)-NamesInError))
 	}
 	if len(groups) > 0 {
-		lines = append(lines, "A rollback restores no journal. To get absent journals or effects, restore them under another prefix with --into, "+
-			"or add --ignore-groups: a group then handles such a journal from entry 1")
+		lines = append(lines, "A rollback restores no journal. To get absent journals or effects, restore them under another prefix "+
+			"with --into, or add --ignore-groups: a group then handles such a journal from entry 1")
 	}
 	if r.JournalCount > 0 {
 		names := slices.Sorted(slices.Values(r.Journals))

@@ -89,7 +89,7 @@ func TestSalvagedCounterKeepsItsMark(t *testing.T) {
 	for _, c := range []*command.Command{
 		w.about(&transfer{id: command.TxnID{Node: 1, Incarnation: 1, Seq: 1}, groups: w.groups[:1]}, command.KindSingle, func(x *command.Txn) {
 			x.Prepare = &command.Prepare{
-				Protocol: command.Single, Participants: []ring.PartitionID{0}, Partitions: partitions, StartTS: 1, Protects: true,
+				Protocol: command.OnePhase, Participants: []ring.PartitionID{0}, Partitions: partitions, StartTS: 1, Protects: true,
 				Then: []command.TxnOp{{Kind: command.OpAppend, Key: key, Range: command.JournalRange(key), Edit: &command.Edit{MaxBytes: 100, Journal: 7}}},
 			}
 		}),

@@ -27,8 +27,8 @@ type Restore struct {
 	rules *liverestore.Restore
 }
 
-// New is liverestore.New. It sets the Cluster, Groups, Unreadable and Workers of cfg. write is for the ordinary keys. token is the client's,
-// or nil if that may do everything.
+// New is liverestore.New. It sets the Cluster, Groups, Unreadable and Workers of cfg. write is for the ordinary keys. token is the
+// client's, or nil if that may do everything.
 func New(ctx context.Context, c *client.Client, token *api.Token, cfg liverestore.Config, write client.ImportOptions) (*Restore, error) {
 	readable := []string{""}
 	if token != nil {

@@ -12,7 +12,7 @@ import (
 // importInput is a file or a pipe that is read twice: to check it, and to write its keys.
 type importInput struct {
 	first io.Reader
-	again io.ReadSeeker // complete once first is at its end; nil for a pipe in a dry run
+	again *os.File // complete once first is at its end; nil for a pipe in a dry run
 	close func()
 }
 

@@ -207,7 +207,7 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 	defer func(opened io.Closer) { _ = opened.Close() }(in)
 	file, isFile := in.(*os.File)
 	if isFile = isFile && cli.IsRegular(file); isFile {
-		err = a.verifyFirst(name, file, &m)
+		err = a.verifyFirst(name, file, file, &m)
 	} else if m.exceedsNode() {
 		err = &cli.CodedError{Code: cli.ExitUsage, Err: errors.New("with --overwrite, --all-keys or --database 0 the command verifies a backup before it writes, so it needs a file and no pipe")}
 	}
@@ -218,18 +218,15 @@ func (a *app) restore(ctx context.Context, c *client.Client, name string, m move
 		return err
 	}
 	if m.own != nil && !isFile { // the command reads the backup more than once
-		var remove func()
-		if file, remove, err = createSpool(); err != nil {
+		copied, err := spool(ctx, in, false)
+		if err != nil {
 			return err
 		}
-		defer remove()
-		if length, err = io.Copy(spoolWriter{file}, in); err != nil {
+		defer copied.close()
+		if err := a.verifyFirst(name, copied.first, copied.again, &m); err != nil {
 			return err
 		}
-		in = io.NopCloser(io.NewSectionReader(file, 0, length))
-		if err := a.verifyFirst(name, io.NewSectionReader(file, 0, length), &m); err != nil {
-			return err
-		}
+		in, file = copied.again, copied.again
 	}
 	err = m.readFirst(ctx, func(check func(io.Reader) error) error {
 		return check(m.age(io.NewSectionReader(file, 0, math.MaxInt64)))
@@ -259,14 +256,14 @@ func (a *app) prepare(ctx context.Context, c *client.Client, m *move) (err error
 	return err
 }
 
-// verifyFirst reads a backup to its end, and rewinds it.
-func (a *app) verifyFirst(name string, backup io.ReadSeeker, m *move) error {
+// verifyFirst reads a backup to its end, and rewinds the file that has it.
+func (a *app) verifyFirst(name string, backup io.Reader, file io.Seeker, m *move) error {
 	header, _, err := a.checkBackup(backup, "verified")
 	if err != nil {
 		return fmt.Errorf("%s: %w\nNothing was restored", name, err)
 	}
 	m.backupPrefix = string(header.Prefix)
-	_, err = backup.Seek(0, io.SeekStart)
+	_, err = file.Seek(0, io.SeekStart)
 	return err
 }
 

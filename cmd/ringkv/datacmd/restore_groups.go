@@ -25,7 +25,7 @@ type groupFlags struct {
 }
 
 func (f *groupFlags) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar(&f.effects, "effects", nil, "prefix of the effects of consumer groups that have not declared theirs; repeatable")
+	cmd.Flags().StringArrayVar(&f.effects, "effects", nil, "prefix of the effects of consumer groups that have declared none; repeatable")
 	cmd.Flags().BoolVar(&f.ignoreGroups, "ignore-groups", false, "also write the effects and the absent journals of consumer groups")
 }
 

@@ -17,7 +17,7 @@ const (
 	newVersionsNote = "these keys include %d entries of journals, which have new versions: " +
 		"a reader whose position is such an entry N must continue after N.0. Consumer groups need nothing"
 	counterOmittedNote = "the prefix omits the counter of a journal: for the whole journal, give its key as the prefix, without the last \"/\""
-	notCopiedNote      = "left out %d keys of consumer groups, which are never copied: \"ringkv group rollback\" with --into creates such a group"
+	notCopiedNote      = "left out %d keys of consumer groups, which are never copied: \"ringkv group rollback\" with --into creates one"
 
 	expiredNote = "skipped %d keys that have expired since the restore point; %s restores them"
 
