@@ -95,7 +95,7 @@ func TestRestoreParameters(t *testing.T) {
 		"?prefix=old/":             `{"keys":3,"bytes":0,"skipped":44}`, // under the same names
 		"?into=newer/":             `{"keys":3,"bytes":0,"skipped":6}`,
 		"?prefix=old/&effects=a/&effects=b&ignore_groups": `"skipped":44`,
-		"?prefix=old/&effects=a/&effects=":                `query parameter effects is empty`,
+		"?prefix=old/&effects=a/&effects=":                `is empty: give a prefix"`,
 		"?cursor=1":                                       `"code":"invalid_request"`,
 	} {
 		s := newServer(t, server.Config{}, newFakeStore(), server.WithBackups(newFakeBackups()))

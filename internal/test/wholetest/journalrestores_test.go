@@ -73,7 +73,7 @@ func TestJournalsThroughRestores(t *testing.T) {
 			h.play()
 		}
 		t.Log(counts)
-		for _, what := range []string{"restored", "restarted", "consumers that reached the end", "consumers that stopped"} {
+		for _, what := range []string{"restored", "restarted", "consumers that reached the end"} {
 			if counts[what] == 0 {
 				w.fail("no case had this: %s", what)
 			}
@@ -266,7 +266,7 @@ func (h *journalHistory) pause(key string) {
 	}
 }
 
-// checkConsumer lets a consumer read to the end. It must report a loss, or have every value that was appended while it had an entry.
+// checkConsumer lets a consumer read to the end. No restore stops it, and it gets every value that was appended while it had an entry.
 func (h *journalHistory) checkConsumer(key string) {
 	h.pause(key)
 	c := h.consumers[key]
@@ -275,10 +275,6 @@ func (h *journalHistory) checkConsumer(key string) {
 	}
 	if c.err == nil {
 		c.consume(h.c.Entries(h.within(patience), key, c.at))
-	}
-	if errors.Is(c.err, client.ErrTrimmed) || errors.Is(c.err, client.ErrJournalChanged) {
-		h.counts["consumers that stopped"]++
-		return
 	}
 	h.counts["consumers that reached the end"]++
 	if i := slices.IndexFunc(c.due, func(value string) bool { return !c.got[value] }); c.err != nil || i >= 0 {
