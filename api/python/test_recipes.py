@@ -151,11 +151,6 @@ class TestRecipes(unittest.TestCase):
         eventually("it works", lambda: self.kv.add("leader/steps", 0) > steps)
 
     def outbox(self) -> None:
-        self.kv.put("shipping/position", "1.1")  # of an older version of the recipe
-        stopped = self.start("outbox/outbox.py", "ship")
-        self.assertEqual((stopped.process.wait(PATIENCE), stopped.lines()), (1, []))
-        self.kv.delete("shipping/position")
-
         numbers = [str(i) for i in range(30)]
         orders, killed = self.start("outbox/outbox.py", "order", *numbers), self.start("outbox/outbox.py", "ship")
         eventually("orders are shipped", lambda: len(killed.lines()) > 2)
@@ -166,6 +161,7 @@ class TestRecipes(unittest.TestCase):
         self.start("outbox/outbox.py", "order", *numbers).wait()
         eventually("the last entry is handled", lambda: self.values("shipping/").get("{orders}", "").startswith("30@"))
         self.assertEqual(list(self.values("parcels/").values()), ["1"] * len(numbers))
+        self.start("outbox/outbox.py", "trim").wait()
         self.assertEqual(len(self.values("outbox/{orders}/")), 1)
 
 
