@@ -48,13 +48,13 @@ func (p *Plan) count(ctx context.Context) (Count, []*journal, error) {
 		return Count{}, nil, err
 	}
 	for attempt := 1; ; attempt++ {
-		journals, err := p.examineJournals(ctx)
+		journals, orphaned, err := p.examineJournals(ctx)
 		if err != nil {
 			return Count{}, nil, err
 		}
 		ended, err := p.readEnded(ctx)
 		if err != nil || ended == before || attempt == attempts {
-			return p.total(journals, ended), journals, err
+			return p.total(journals, ended, orphaned), journals, err
 		}
 		before = ended
 	}
@@ -73,7 +73,7 @@ func (p *Plan) readEnded(ctx context.Context) (int64, error) {
 
 // total adds up the journals that exist, and those that were deleted. For example, the source has handled 3 entries of a journal that was
 // deleted with 5, and another one began and ended with 2. Then ended is 7, and 4 entries are lost.
-func (p *Plan) total(journals []*journal, ended int64) Count {
+func (p *Plan) total(journals []*journal, ended, orphaned int64) Count {
 	c := Count{Journals: len(journals)}
 	kept := make(map[string]bool, len(journals))
 	for _, j := range journals {
@@ -92,7 +92,7 @@ func (p *Plan) total(journals []*journal, ended int64) Count {
 			handled += j.position.Number
 		}
 	}
-	c.Lost += max(ended, had) - handled
+	c.Lost += max(ended+orphaned, had) - handled
 	// A group with a journal of 0.9.0 may have begun before its adoption, and group/ended counts only from there.
 	isAdopted := func(j *journal) bool { return j.id == keyformat.AdoptedID }
 	beforeAdoption := p.past.otherGroup || p.Source == nil && slices.ContainsFunc(journals, isAdopted)
@@ -123,14 +123,18 @@ func (p *Plan) listFolder(ctx context.Context, folder string, visit func(name st
 }
 
 // examineJournals returns the journals in which a worker can commit. An unmarked counter is one only if the group has a position in it.
-func (p *Plan) examineJournals(ctx context.Context) (journals []*journal, _ error) {
-	hasPosition := map[string]bool{}
+// orphaned is how many entries the group has handled in journals that were lost. No delete has added those to group/ended.
+func (p *Plan) examineJournals(ctx context.Context) (journals []*journal, orphaned int64, _ error) {
+	positions := map[string]keyformat.Position{}
 	err := p.listFolder(ctx, p.Positions, func(name string, it client.Item) error {
-		_, _, hasPosition[name] = parsePosition(it.Value)
+		if position, _, ok := parsePosition(it.Value); ok {
+			positions[name] = position
+			orphaned += position.Number
+		}
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	var examining errgroup.Group
 	examining.SetLimit(parallel)
@@ -138,13 +142,17 @@ func (p *Plan) examineJournals(ctx context.Context) (journals []*journal, _ erro
 		id, marked := keyformat.JournalOf(counter.ContentType)
 		last, _ := counter.Int() // what is no number is below every position
 		j := &journal{name: name, id: id, last: last, position: keyformat.Position{Journal: id}}
-		if (marked || hasPosition[name] || p.past.of(j) != nil) && len(p.Positions+problemsFolder+name) <= api.MaxKeyBytes {
+		present, hasPosition := positions[name]
+		if present.Journal == "" || present.Journal == id || present.Journal == keyformat.ChangedID {
+			orphaned -= present.Number
+		}
+		if (marked || hasPosition || p.past.of(j) != nil) && len(p.Positions+problemsFolder+name) <= api.MaxKeyBytes {
 			journals = append(journals, j)
 			examining.Go(func() error { return p.examine(ctx, j) })
 		}
 		return nil
 	})
-	return journals, cmp.Or(examining.Wait(), err)
+	return journals, orphaned, cmp.Or(examining.Wait(), err)
 }
 
 // examine chooses the position in a journal.

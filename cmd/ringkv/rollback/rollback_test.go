@@ -384,10 +384,28 @@ func TestLostKeysAreRepaired(t *testing.T) {
 		s.settle(values{"{7}": "30", "{brief}": "2"})
 
 		lose("ledger/{7}")
-		s.rollBack(accepting(early), rollback.Count{Lost: 1})
+		s.rollBack(accepting(early), rollback.Count{Lost: 3}) // both entries of {brief}, and entry 2 of {7}
 		if got := s.folder("at/"); len(got) > 0 {
 			s.Errorf("the positions are %v", got)
 		}
+	})
+}
+
+// Only its position shows that the group has handled a journal whose counter was lost, and that the source does not know.
+func TestLostJournalsAreCounted(t *testing.T) {
+	inScene(t, func(s *scene) {
+		early, _ := s.begin()
+		s.append("{gone}", "1", "1")
+		s.append("{again}", "1", "1", "1")
+		s.settle(values{"{7}": "10", "{gone}": "2", "{again}": "3"})
+		s.transact(client.NewTxn(client.Managed()).Delete("ledger/{gone}").Delete("ledger/{again}"))
+		s.deleteEntries("{again}", 1, 2, 3)
+		s.append("{again}", "7")
+
+		s.refused(to(early), "5 entries are gone")
+		s.refused(to(nil), "5 entries are gone")
+		s.rollBack(accepting(early), rollback.Count{Journals: 2, Again: 1, Lost: 5})
+		s.settle(values{"{7}": "10", "{again}": "7"})
 	})
 }
 
