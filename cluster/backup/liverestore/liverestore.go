@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/internal/keyformat"
+	"github.com/ringkv/ringkv/ring"
 )
 
 // Item is a key of the source or of the cluster.
@@ -111,6 +112,9 @@ func (r *Restore) plainItems(ctx context.Context, source iter.Seq2[Item, error],
 	return func(yield func(Item, error) bool) {
 		for it, err := range source {
 			err = cmp.Or(err, context.Cause(ctx))
+			if keyformat.IsCounter(it.ContentType) && !ring.HasTag([]byte(it.Key)) { // Into has renamed it, and no command could delete it
+				it.ContentType = ""
+			}
 			rec, plain := r.route(it)
 			if err == nil && !plain {
 				if err = later.add(rec); err == nil {

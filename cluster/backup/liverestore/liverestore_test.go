@@ -63,6 +63,7 @@ func TestJournals(t *testing.T) {
 		{name: "only its counter is lost", live: "{j}#3=c", source: source, added: "{j}=3:x {j}#1=a {j}#2=b"},
 		{name: "a later entry without a counter", live: "{j}#4=d", source: source, missing: "{j}"},
 		{name: "an export during appends", source: "{j}=1:x {j}#1=a {j}#2=b", added: "{j}=2:x {j}#1=a {j}#2=b"},
+		{name: "renamed to a key without a tag", source: "old/=1:x old/#1=a", added: "old/=1 old/#1=a"},
 		{name: "a marked value that is no number", source: "{j}=text:x", missing: "{j}"},
 		{name: "a key with the form of an entry", source: "{j}#5=1:x {j}#5#1=a", added: "{j}#5=1:x {j}#5#1=a"},
 		{name: "other keys below it", live: "{j}/1700000000000000000=t {j}/01=u", source: source, added: source},
