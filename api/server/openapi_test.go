@@ -130,6 +130,7 @@ func TestExamples(t *testing.T) {
 		"GET /v1/kv":                        func() any { return new(api.ListPage) },
 		"PATCH /v1/kv/{key}":                func() any { return new(object) },
 		"GET /v1/indexes":                   func() any { return new(api.IndexList) },
+		"GET /v1/consumer-groups":           func() any { return new(api.GroupList) },
 		"PUT /v1/indexes/{name}":            func() any { return new(api.Index) },
 		"POST /v1/indexes/{name}/query":     func() any { return new(api.QueryPage) },
 		"GET /v1/cluster":                   func() any { return new(api.Cluster) },

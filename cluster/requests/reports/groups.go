@@ -72,8 +72,8 @@ type Groups struct {
 	cfg   GroupsConfig
 	table Table[storedGroup]
 
-	count     atomic.Int64 // of the reports, when List last read them
-	refusedAt atomic.Int64 // when List last found that the cluster takes no reports, in milliseconds since 1970
+	count     atomic.Int64              // of the reports, when List last read them
+	refusedAt atomic.Pointer[time.Time] // when List last found that the cluster takes no reports; nil if it never has
 }
 
 // NewGroups returns the Groups of a node.
@@ -153,12 +153,14 @@ func (g *Groups) Forget(ctx context.Context, positions string) error {
 // a group for that hour. Now it does so for at most twice the MaxLag, around the time in the report.
 func (g *Groups) List() (list []Group) {
 	if g.cfg.Refuses() {
-		g.refusedAt.Store(time.Now().UnixMilli())
+		g.refusedAt.Store(new(time.Now()))
 		return nil
 	}
-	open := time.Since(time.UnixMilli(g.refusedAt.Load())).Abs()
 	for _, s := range g.table.All() {
-		age := min(s.overdue(s.Age().Abs()), open)
+		age := s.overdue(s.Age().Abs())
+		if at := g.refusedAt.Load(); at != nil {
+			age = min(age, time.Since(*at))
+		}
 		known := Group{Positions: string(s.Positions), Figures: Figures{Workers: s.Workers, Failing: s.Failing, Stopped: s.Stopped}}
 		known.Lag, known.MaxLag = s.Lags(age)
 		if age > min(maxSilence, known.MaxLag) {
