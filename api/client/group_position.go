@@ -25,14 +25,14 @@ func (c *Client) Resume(ctx context.Context, g Group, journal JournalStatus, aft
 	key := g.Journals + journal.Name
 	ctx, o := c.observe(ctx, op, key)
 	defer o.end(&err)
-	if err := cmp.Or(g.check(), checkJournalName(journal.Name), journal.checkResume(after.Number)); err != nil {
+	if err := cmp.Or(g.check(), checkJournalName(journal.Name)); err != nil {
 		return &Error{Op: op, Key: key, Outcome: api.Aborted, Err: err}
 	}
 	d, err := c.readDefinition(ctx, &g)
 	if err == nil && !d.active() {
 		err = d.whyNotActive(g.Positions)
 	}
-	if err != nil {
+	if err := cmp.Or(err, journal.checkResume(after.Number)); err != nil {
 		return failedAs(op, key, err)
 	}
 	t := g.movePosition(journal, keyformat.Position{Number: after.Number, Journal: journal.id})

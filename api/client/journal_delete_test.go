@@ -142,6 +142,7 @@ func TestSlowWorkerLeavesNoTraceOfADeletedJournal(t *testing.T) {
 	for name, failure := range map[string]error{"commit": nil, "problem": errors.New("no such parcel")} {
 		testnet.Run(t, name, func(t *testing.T) {
 			m := newMarket(t)
+			m.create(pointsGroup)
 			m.append("{1}", 1)
 			var runs atomic.Int64
 			m.start(m.c, pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
@@ -175,7 +176,7 @@ func TestGroupConsumesOneFolder(t *testing.T) {
 			m.commit(client.NewTxn().Append("ledger/{7}", nil).Append("invoices/{7}", nil))
 			m.start(m.c, pointsGroup, countEntry)
 			m.wantPoints(time.Second, map[string]int64{"{7}": 1})
-			if item, err := m.c.Get(t.Context(), "points/at/group/journals"); string(item.Value) != path {
+			if item, err := m.c.Get(t.Context(), "points/at/group/journals"); !strings.Contains(string(item.Value), `"journals":"`+path+`"`) {
 				t.Errorf("the group has stored %q: %v", item.Value, err)
 			}
 			if _, err := whole.JournalStatus(t.Context(), client.Group{Journals: prefix + "ledger/", Positions: prefix + "points/at/"}, "{7}"); err != nil {

@@ -176,6 +176,9 @@ func TestNoMethodEscapesThePrefix(t *testing.T) {
 				if r.Method == http.MethodPost && target == "/v1/indexes/none/query" { // the client checks the prefix in the page
 					return false
 				}
+				if r.Method == http.MethodGet && target == api.PathGroups { // a group beyond the prefix may consume the client's journals
+					return false
+				}
 				if !strings.Contains(target, "app/") && !slices.Contains([]string{api.PathCluster, api.PathRing, api.PathTxn + "/none"}, target) {
 					t.Errorf("%s sends %s %s %s", name, r.Method, target, body)
 				}
