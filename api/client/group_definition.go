@@ -51,12 +51,6 @@ func (d *definition) whyNotActive(positions string) error {
 	return fmt.Errorf("%w: the group %q is %s: %s", cause, positions, state, remedy)
 }
 
-// unchanged returns the condition of a batch that the definition still has its version.
-func (d *definition) unchanged(g *Group) bulkItem {
-	key := []byte(g.definitionKey())
-	return bulkItem{op: api.TxnOp{Key: key}, when: api.TxnCondition{Test: api.TestVersion, Key: key, Version: d.version}}
-}
-
 func (g *Group) definitionKey() string { return g.Positions + keyformat.GroupJournals }
 
 // readDefinition reads a group's definition. Errors: *Error, and those of decodeDefinition.

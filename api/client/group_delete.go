@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/batches"
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
@@ -91,22 +92,29 @@ func (c *Client) deletePositions(ctx context.Context, g *Group, d definition) (d
 	if err != nil {
 		return 0, err
 	}
-	b.managed = true
-	b.send = func(batch []bulkItem) error { return b.transact(ctx, append(batch, d.unchanged(g)), nil) }
-	keys := func(yield func(Item, error) bool) {
+	locate := func(key string) (int, int) { return b.locate(key, nil) }
+	send := func(keys []string) error {
+		t := NewTxn(Managed()).IfVersion(g.definitionKey(), d.version)
+		for _, key := range keys {
+			t.Delete(key)
+		}
+		return b.commit(ctx, t, nil)
+	}
+	err = batches.Send(b.ring.Partitions(), locate, send, func(add func(string) error) error {
 		for _, folder := range [...]string{g.Positions, g.Positions + problemsFolder} {
 			for item, err := range c.List(ctx, ListOptions{Prefix: folder, Delimiter: "/", PageSize: api.MaxListLimit}) {
 				_, notOld := ParseJournalPosition(string(item.Value))
 				looksOwn := notOld == nil || folder != g.Positions && json.Valid(item.Value)
-				if (err != nil || item.ContentType == keyformat.TypePosition || looksOwn && d.version != 0) && !yield(item, err) {
-					return
+				if item.ContentType == keyformat.TypePosition || looksOwn && d.version != 0 {
+					deleted++
+					err = add(item.Key)
+				}
+				if err != nil {
+					return err
 				}
 			}
 		}
-	}
-	_, err = b.run(keys, func(item *Item) (bulkItem, error) {
-		deleted++
-		return bulkItem{op: deleteOp(item.Key)}, nil
+		return nil
 	})
 	return deleted, err
 }

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/batches"
 	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/routine"
 )
@@ -80,31 +80,21 @@ func (s *groupStart) writeAll(ctx context.Context) error {
 		s.before = make(map[string]int64)
 		defer routine.Start(ctx, func(ctx context.Context) { s.noteAppends(ctx, watch) })()
 	}
-	b.send = func(batch []bulkItem) error {
+	locate := func(status JournalStatus) (int, int) { return b.locate(s.group.Positions+status.Name, nil) }
+	send := func(batch []JournalStatus) error {
 		return outlastScan(ctx, new(time.Now()), s.report, func(ctx context.Context) error { return s.write(ctx, b, batch) })
 	}
-	var current *JournalStatus // of the item that was yielded last
-	positions := func(yield func(Item, error) bool) {
+	return batches.Send(b.ring.Partitions(), locate, send, func(add func(JournalStatus) error) error {
 		advanced := time.Now()
 		scan := &groupScan{c: s.c, group: *s.group, visit: func(status JournalStatus) error {
 			advanced = time.Now()
 			if isFolder(status.Name) || status.isInvalid() || status.stored.isProtected() {
 				return nil
 			}
-			current = &status
-			if !yield(Item{Key: s.group.Positions + status.Name}, nil) {
-				return errEnough
-			}
-			return nil
+			return add(status)
 		}}
-		if err := outlastScan(ctx, &advanced, s.report, scan.run); err != nil && !errors.Is(err, errEnough) {
-			yield(Item{}, err)
-		}
-	}
-	_, err = b.run(positions, func(item *Item) (bulkItem, error) {
-		return bulkItem{op: api.TxnOp{Key: []byte(item.Key)}, journal: current}, nil
+		return outlastScan(ctx, &advanced, s.report, scan.run)
 	})
-	return err
 }
 
 // noteAppends keeps a long start from passing over entries that are appended before the scan reaches their journal. It takes the
@@ -137,13 +127,13 @@ func (s *groupStart) noteAppends(ctx context.Context, watch *Watcher) {
 }
 
 // write stores the positions of a batch. It leaves out a journal that has got a position, or was deleted, since it was read.
-func (s *groupStart) write(ctx context.Context, b *bulk, batch []bulkItem) error {
+func (s *groupStart) write(ctx context.Context, b *bulk, batch []JournalStatus) error {
 	writes := make([]*Txn, len(batch))
 	var reads errgroup.Group
 	reads.SetLimit(defaultConcurrency)
 	for i := range batch {
 		reads.Go(func() (err error) {
-			writes[i], err = s.plan(ctx, *batch[i].journal)
+			writes[i], err = s.plan(ctx, batch[i])
 			return err
 		})
 	}
@@ -155,11 +145,11 @@ func (s *groupStart) write(ctx context.Context, b *bulk, batch []bulkItem) error
 		if len(writes) == 0 {
 			return nil
 		}
-		items := []bulkItem{s.definition.unchanged(s.group)}
+		t := NewTxn().IfVersion(s.group.definitionKey(), s.definition.version)
 		for _, write := range writes {
-			items = append(items, bulkItem{op: write.req.Then[0], when: write.req.If[0]}, bulkItem{when: write.req.If[1]})
+			t.req.If, t.req.Then = append(t.req.If, write.req.If...), append(t.req.Then, write.req.Then...)
 		}
-		err := b.transact(ctx, items, nil)
+		err := b.commit(ctx, t, nil)
 		refused, ok := errors.AsType[*TxnFailedError](err)
 		if !ok {
 			return err
@@ -168,7 +158,7 @@ func (s *groupStart) write(ctx context.Context, b *bulk, batch []bulkItem) error
 			if f.Index == 0 {
 				return errRedefined
 			}
-			writes[(f.Index-1)/2] = nil
+			writes[(f.Index-1)/2] = nil // movePosition has two conditions
 		}
 	}
 }

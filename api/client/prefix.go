@@ -7,6 +7,7 @@ import (
 	"iter"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/batches"
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
@@ -61,7 +62,7 @@ func (c *Client) ListDeletable(ctx context.Context, prefix string) iter.Seq2[Ite
 				return
 			case room > 0:
 				held = append(held, item)
-				room -= len(item.Key) + bulkItemBytes
+				room -= len(item.Key) + batches.ItemBytes
 			case rest.Start == "":
 				rest.Start = item.Key
 			}

@@ -32,7 +32,7 @@ type cluster struct {
 
 // Get implements liverestore.Cluster.
 func (c *cluster) Get(ctx context.Context, key string) (liverestore.Item, error) {
-	it, err := retry(ctx, func() (client.Item, error) { return c.c.Get(ctx, key) })
+	it, err := Retry(ctx, func() (client.Item, error) { return c.c.Get(ctx, key) })
 	if errors.Is(err, client.ErrNotFound) {
 		return liverestore.Item{}, nil
 	}
@@ -42,7 +42,7 @@ func (c *cluster) Get(ctx context.Context, key string) (liverestore.Item, error)
 // List implements liverestore.Cluster.
 func (c *cluster) List(ctx context.Context, prefix, start string) ([]liverestore.Item, string, error) {
 	var next string
-	page, err := retry(ctx, func() (page []liverestore.Item, err error) {
+	page, err := Retry(ctx, func() (page []liverestore.Item, err error) {
 		page, next, err = c.listPage(ctx, prefix, start)
 		return page, err
 	})
@@ -78,7 +78,7 @@ func (c *cluster) Write(ctx context.Context, items iter.Seq2[liverestore.Item, e
 		}
 	}
 	var failed error // after the first item, which cannot be taken again. Import retries its batches itself, but not its request for the ring
-	done, err := retry(ctx, func() (client.ImportResult, error) {
+	done, err := Retry(ctx, func() (client.ImportResult, error) {
 		done, err := c.c.Import(ctx, converted, o)
 		if begun {
 			failed, err = err, nil
@@ -100,7 +100,7 @@ func (c *cluster) Extend(ctx context.Context, counter liverestore.Item, entries 
 	}
 	txn := client.NewTxn(options...)
 	if counter.Version == 0 {
-		addPut(txn.IfAbsent(counter.Key), counter)
+		txn.IfAbsent(counter.Key).PutAs(counter.Key, counter.ContentType, counter.Value)
 	} else {
 		number, _ := counter.Number()
 		txn.IfNumber(counter.Key, client.AtLeast(number))
@@ -109,37 +109,26 @@ func (c *cluster) Extend(ctx context.Context, counter liverestore.Item, entries 
 		}
 	}
 	for _, e := range entries {
-		addPut(txn.IfAbsent(e.Key), e)
+		txn.IfAbsent(e.Key).PutAs(e.Key, e.ContentType, e.Value, client.TTL(e.TTL))
 	}
-	_, err := retry(ctx, func() (*client.TxnResult, error) { return c.c.Transact(ctx, txn) }) // the conditions prevent a second write
-	if errors.Is(err, client.ErrConditionFailed) || errors.Is(err, client.ErrConflict) {
-		return false, nil
-	}
-	return err == nil, err
+	return Retry(ctx, func() (bool, error) { // the conditions prevent a second write
+		_, err := c.c.Transact(ctx, txn)
+		if errors.Is(err, client.ErrConditionFailed) || errors.Is(err, client.ErrConflict) {
+			return false, nil
+		}
+		return err == nil, err
+	})
 }
 
-func addPut(t *client.Txn, it liverestore.Item) {
-	var life []client.Lifetime
-	if it.TTL > 0 {
-		life = append(life, client.TTL(it.TTL))
-	}
-	t.PutAs(it.Key, it.ContentType, it.Value, life...)
-}
-
-// retry calls request until the cluster is available, for up to retryFor. The SDK gives up after a few attempts, which a restart outlasts.
-func retry[T any](ctx context.Context, request func() (T, error)) (T, error) {
+// Retry calls request until the cluster is available, for up to retryFor. The SDK gives up after a few attempts, which a restart outlasts.
+// A request must be safe to repeat after an unknown outcome.
+func Retry[T any](ctx context.Context, request func() (T, error)) (T, error) {
 	for until := time.Now().Add(retryFor); ; {
 		result, err := request()
-		if !isTemporary(err) || time.Now().After(until) || !routine.Sleep(ctx, retryPause) {
+		answer, answered := errors.AsType[*api.Problem](err)
+		temporary := errors.Is(err, api.ErrUnavailable) || errors.Is(err, api.ErrUnknownOutcome) || answered && answer.Retryable
+		if !temporary || time.Now().After(until) || !routine.Sleep(ctx, retryPause) {
 			return result, err
 		}
 	}
-}
-
-func isTemporary(err error) bool {
-	if errors.Is(err, client.ErrConflict) { // Extend handles it
-		return false
-	}
-	answer, answered := errors.AsType[*api.Problem](err)
-	return errors.Is(err, api.ErrUnavailable) || errors.Is(err, api.ErrUnknownOutcome) || answered && answer.Retryable
 }

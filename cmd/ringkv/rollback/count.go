@@ -14,6 +14,9 @@ import (
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
+// parallel is how many journals are examined at a time.
+const parallel = 16
+
 // Count says what a rollback means for the entries after the source's positions.
 type Count struct {
 	Journals int   // that get a position

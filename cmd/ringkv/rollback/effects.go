@@ -88,14 +88,14 @@ func (p *Plan) listEffects(ctx context.Context, visit func(client.Item) error) e
 // writeEffects writes the source's effects, and deletes all others. Its transactions are ordinary ones, so nodes refuse them if a journal
 // has begun among the effects since the plan.
 func (p *Plan) writeEffects(ctx context.Context) error {
-	return p.write(ctx, nil, func(w *writer) error {
+	return p.write(ctx, nil, func(add func(change) error) error {
 		written := make(map[digest]struct{}, p.SourceEffectKeys)
 		err := p.Source.each(func(it client.Item) error {
 			if !p.isEffect(it.Key) {
 				return nil
 			}
 			written[digestOf([]byte(it.Key))] = struct{}{}
-			return w.put(it)
+			return add(change{Item: it})
 		})
 		if err != nil {
 			return err
@@ -104,7 +104,7 @@ func (p *Plan) writeEffects(ctx context.Context) error {
 			if _, ok := written[digestOf([]byte(it.Key))]; ok {
 				return nil
 			}
-			return w.delete(it.Key)
+			return add(change{Item: it, deletes: true})
 		})
 	})
 }

@@ -12,7 +12,7 @@ type floor struct {
 var floors = []floor{
 	{"internal", []string{
 		"codec", "feature", "routine", "userfile", "keyformat", "secret", "sched", "metric", "load/hotkeys", "load/admission", "load/traffic",
-		"load/budget", "network", "jsondoc", "fieldindex", "units",
+		"load/budget", "network", "jsondoc", "fieldindex", "units", "batches",
 	}},
 	{"ring", []string{"."}},
 	{"storage", []string{
@@ -90,6 +90,7 @@ var exactImports = map[string][]string{
 	"txn":                        {"internal/codec", "internal/feature", "internal/metric", "ring", "storage/command"},
 
 	// A program that imports the SDK pulls in no server.
+	"internal/batches":        {},
 	"internal/jsondoc":        {},
 	"internal/keyformat":      {},
 	"api/internal/strictjson": {"internal/jsondoc"},
@@ -98,7 +99,7 @@ var exactImports = map[string][]string{
 	"api/client/otelringkv":   {"api", "api/client"},
 	"api/client": {
 		"internal/routine", "internal/secret", "internal/network", "internal/jsondoc", "internal/keyformat", "internal/fieldindex",
-		"internal/units", "ring", "api/internal/strictjson", "api", "api/internal/batchwire",
+		"internal/units", "internal/batches", "ring", "api/internal/strictjson", "api", "api/internal/batchwire",
 	},
 }
 
