@@ -97,7 +97,7 @@ func (t *turn) checkEffects(tx *Tx) error {
 			shorten(t.group.Positions))
 	}
 	for i := 0; i < len(tx.ops) && t.allowed != nil; i++ {
-		if key := string(tx.ops[i].Key); !hasAnyPrefix(t.c.space.full(key), t.allowed) { // the key of a range is its prefix
+		if key := string(tx.ops[i].Key); !keyformat.HasAnyPrefix(t.c.space.full(key), t.allowed) { // the key of a range is its prefix
 			return fmt.Errorf("the handler writes %s, which is outside Effects", shorten(key))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 // Group is a consumer group: a set of journals, and a position in each. DESIGN.md lists its keys, which the Python client shares.
@@ -50,7 +51,7 @@ type Group struct {
 
 // The folders and keys below Group.Positions.
 const (
-	problemsFolder = "problems/"
+	problemsFolder = keyformat.GroupProblems
 	liveFolder     = "live/" // workers watch it
 	workersFolder  = liveFolder + "workers/"
 	resumedFolder  = liveFolder + "resumed/"

@@ -26,12 +26,8 @@ func (d *definition) active() bool { return d.ID != "" && d.State == keyformat.A
 
 // declares reports whether the definition covers these effects, which are full names.
 func (d *definition) declares(effects []string) bool {
-	isNew := func(prefix string) bool { return !hasAnyPrefix(prefix, d.effects) }
+	isNew := func(prefix string) bool { return !keyformat.HasAnyPrefix(prefix, d.effects) }
 	return effects == nil || d.effects != nil && !slices.ContainsFunc(effects, isNew)
-}
-
-func hasAnyPrefix(key string, prefixes []string) bool {
-	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }
 
 // whyNotActive returns the error for a group that is not active, with its remedy.
@@ -55,8 +51,8 @@ func (g *Group) definitionKey() string { return g.Positions + keyformat.GroupJou
 
 // readDefinition reads a group's definition. Errors: *Error, and those of decodeDefinition.
 func (c *Client) readDefinition(ctx context.Context, g *Group) (definition, error) {
-	item, err := c.Get(ctx, g.definitionKey())
-	if err != nil && !errors.Is(err, ErrNotFound) {
+	item, err := c.getOrAbsent(ctx, g.definitionKey())
+	if err != nil {
 		return definition{}, err
 	}
 	return c.decodeDefinition(g, item)
@@ -129,7 +125,7 @@ func (c *Client) addEffects(d *definition, g *Group) {
 		d.Effects = []string{}
 	}
 	for _, prefix := range g.Effects {
-		if !hasAnyPrefix(c.space.full(prefix), d.effects) {
+		if !keyformat.HasAnyPrefix(c.space.full(prefix), d.effects) {
 			d.Effects = append(d.Effects, c.pathTo(g, prefix))
 			d.effects = append(d.effects, c.space.full(prefix))
 		}
@@ -142,8 +138,8 @@ func (c *Client) storeDefinition(ctx context.Context, g *Group, d definition) er
 	write := NewTxn(Managed(), ExactlyOnce()).IfVersion(g.definitionKey(), d.version)
 	if d.ID == "" {
 		tally := g.Positions + keyformat.GroupEnded
-		old, err := c.Get(ctx, tally)
-		if err != nil && !errors.Is(err, ErrNotFound) {
+		old, err := c.getOrAbsent(ctx, tally)
+		if err != nil {
 			return err
 		}
 		ended, _ := old.Int()

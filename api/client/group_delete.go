@@ -56,11 +56,8 @@ func (c *Client) deleteGroup(ctx context.Context, g *Group) error {
 // keep a delete from being repeated.
 func (c *Client) beginDelete(ctx context.Context, g *Group) (definition, error) {
 	for {
-		item, err := c.Get(ctx, g.definitionKey())
-		if errors.Is(err, ErrNotFound) {
-			return definition{}, nil
-		}
-		if err != nil {
+		item, err := c.getOrAbsent(ctx, g.definitionKey())
+		if err != nil || item.Version == 0 {
 			return definition{}, err
 		}
 		if _, exists, _ := keyformat.GroupAt(g.definitionKey(), item.ContentType, item.Value); !exists {

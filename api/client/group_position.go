@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -106,11 +105,8 @@ func (c *Client) compareEntry(ctx context.Context, g *Group, status *JournalStat
 	if status.has(ProblemChanged) || status.handled() == 0 || old.Version == 0 {
 		return nil
 	}
-	entry, err := c.Get(ctx, EntryKey(g.Journals+status.Name, old.Number))
-	if errors.Is(err, ErrNotFound) {
-		return nil
-	}
-	if err == nil && entry.Version != old.Version {
+	entry, err := c.getOrAbsent(ctx, EntryKey(g.Journals+status.Name, old.Number))
+	if entry.Version != 0 && entry.Version != old.Version {
 		changed := &JournalChangedError{Position: *old, version: entry.Version}
 		status.Problem = &JournalProblem{Name: status.Name, Kind: ProblemChanged, Reason: changed.cause(), Err: changed}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -171,8 +172,8 @@ func (c *Client) folderStatus(ctx context.Context, g *Group, folder string, acti
 
 // isEntryKey reports whether key has the form of an entry of any journal.
 func (c *Client) isEntryKey(key string) bool {
-	journal := key[:max(strings.LastIndex(key, "/"), 0)]
-	return entryNumber(journal, key) > 0 && ring.HasTag([]byte(c.space.full(journal)))
+	journal, number := keyformat.SplitEntry(key)
+	return number > 0 && ring.HasTag([]byte(c.space.full(journal)))
 }
 
 // notAJournal returns the error for a key in a folder below g.Journals that is no entry of the group's journals.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/ringkv/ringkv/api"
@@ -120,8 +119,8 @@ func (c *Client) checkRoom(g *Group, name string) error {
 // readStatus reads a journal's counter, and what the group has stored about it. Errors: *Error.
 func (c *Client) readStatus(ctx context.Context, g *Group, name string) (JournalStatus, error) {
 	if c.checkRoom(g, name) != nil {
-		counter, err := c.Get(ctx, g.Journals+name)
-		if err != nil && !errors.Is(err, ErrNotFound) {
+		counter, err := c.getOrAbsent(ctx, g.Journals+name)
+		if err != nil {
 			return JournalStatus{}, err
 		}
 		return c.journalStatus(g, name, counter, groupState{}), nil
@@ -138,8 +137,8 @@ func (c *Client) readStatus(ctx context.Context, g *Group, name string) (Journal
 func (c *Client) confirmStatus(ctx context.Context, g *Group, status JournalStatus) (JournalStatus, error) {
 	for confirmed := false; status.unstored && !confirmed; {
 		keys := g.statusKeys(status.Name)
-		counter, err := c.Get(ctx, keys[0])
-		if err != nil && !errors.Is(err, ErrNotFound) {
+		counter, err := c.getOrAbsent(ctx, keys[0])
+		if err != nil {
 			return JournalStatus{}, err
 		}
 		r, err := c.GetMany(ctx, keys[1:])

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
 var (
@@ -129,26 +130,18 @@ type Entry struct {
 // JSON decodes the entry's value into v with encoding/json.
 func (e Entry) JSON(v any) error { return decodeJSON(e.Value, v) }
 
-// entryDigits is the length of the number in the key of an entry.
-const entryDigits = 19
-
 // EntryKey returns the key of the entry with this number in the journal whose counter is key. Entries are ordinary keys, and their byte
 // order is that of their numbers.
 func EntryKey(key string, number int64) string {
-	return fmt.Sprintf("%s/%0*d", key, entryDigits, number)
+	return fmt.Sprintf("%s/%0*d", key, keyformat.EntryDigits, number)
 }
 
 // entryNumber is the inverse of EntryKey. It returns 0 if key is no entry of the journal.
 func entryNumber(journal, key string) int64 {
-	digits, below := strings.CutPrefix(key, journal+"/")
-	if !below || len(digits) != entryDigits {
-		return 0
+	if of, number := keyformat.SplitEntry(key); of == journal {
+		return number
 	}
-	number, err := strconv.ParseUint(digits, 10, 63)
-	if err != nil {
-		return 0
-	}
-	return int64(number)
+	return 0
 }
 
 // entryRange returns the range of a journal's entries from a number on.

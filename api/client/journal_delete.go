@@ -86,14 +86,14 @@ func (d *journalDelete) unlessCounterChanged(ctx context.Context, err error) err
 	if !errors.Is(err, errStalePlan) && !errors.Is(err, ErrInvalid) && !errors.Is(err, ErrJournalChanged) {
 		return err
 	}
-	now, readErr := d.c.Get(ctx, d.key)
-	if readErr != nil && !errors.Is(readErr, ErrNotFound) {
+	now, readErr := d.c.getOrAbsent(ctx, d.key)
+	if readErr != nil {
 		return readErr
 	}
 	if now.Version == d.counter.Version {
 		return err
 	}
-	d.outcome = DeleteJournalResult{Active: readErr == nil}
+	d.outcome = DeleteJournalResult{Active: now.Version != 0}
 	return nil
 }
 

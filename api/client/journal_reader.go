@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -136,7 +137,7 @@ func (c *Client) checkJournalKey(key string) error {
 	if !ring.HasTag([]byte(c.space.full(key))) {
 		return &api.InvalidError{Where: "the key of a journal", Detail: "must contain a complete {tag}, as ledger/{7} does"}
 	}
-	if room := api.MaxKeyBytes - len(c.space) - len("/") - entryDigits; len(key) > room {
+	if room := api.MaxKeyBytes - len(c.space) - len("/") - keyformat.EntryDigits; len(key) > room {
 		return &api.LimitError{What: "key of a journal", Limit: int64(max(room, 0)), Actual: int64(len(key))}
 	}
 	return nil

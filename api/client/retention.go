@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -90,7 +91,7 @@ func (t *trim) readCounterAndGroups(ctx context.Context) (err error) {
 // groupsAmong returns the groups that consume the journal, with the client's names of their positions. Its errors hold for the whole
 // folder, so they are no *InvalidError, after which a caller would try the next journal.
 func (t *trim) groupsAmong(all []api.ConsumerGroup) (groups []api.ConsumerGroup, _ error) {
-	folder, _ := splitJournalKey(t.c.space.full(t.key))
+	folder, _ := path.Split(t.c.space.full(t.key))
 	for _, positions := range t.opts.Positions {
 		i := slices.IndexFunc(all, func(g api.ConsumerGroup) bool { return g.Positions == t.c.space.full(positions) })
 		if i < 0 {
@@ -123,14 +124,9 @@ func (t *trim) groupsAmong(all []api.ConsumerGroup) (groups []api.ConsumerGroup,
 	return groups, nil
 }
 
-func splitJournalKey(key string) (folder, name string) {
-	cut := strings.LastIndex(key, "/") + 1
-	return key[:cut], key[cut:]
-}
-
 // readPosition returns the journal's status in a group. With ErrJournalChanged, the status is valid too.
 func (t *trim) readPosition(ctx context.Context, positions string) (JournalStatus, error) {
-	folder, name := splitJournalKey(t.key)
+	folder, name := path.Split(t.key)
 	g := &Group{Journals: folder, Positions: positions}
 	status, err := t.c.readStatus(ctx, g, name)
 	if err == nil {

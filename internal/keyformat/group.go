@@ -3,6 +3,7 @@ package keyformat
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -14,6 +15,9 @@ const (
 	GroupJournals = "group/journals" // the Definition
 	GroupEnded    = "group/ended"    // how many entries the group's deleted journals had, in decimal; absent means 0
 )
+
+// GroupProblems is the folder below a group's positions in which its workers store why a journal waits. Its keys are ordinary ones.
+const GroupProblems = "problems/"
 
 // GroupState says what is being done to a group. Workers wait, and retention refuses, unless it is Active.
 type GroupState string
@@ -80,4 +84,14 @@ func FollowPaths(positions string, paths []string) []string {
 		prefixes = append(prefixes, FollowPath(positions, path))
 	}
 	return prefixes
+}
+
+// HasAnyPrefix reports whether a key lies below one of the prefixes, such as a group's effects.
+func HasAnyPrefix(key string, prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+}
+
+// Overlaps reports whether some key lies below prefix, and below one of the others too.
+func Overlaps(prefix string, others []string) bool {
+	return slices.ContainsFunc(others, func(other string) bool { return strings.HasPrefix(prefix, other) || strings.HasPrefix(other, prefix) })
 }

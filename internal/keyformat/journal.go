@@ -51,6 +51,22 @@ func MayBeProtected(start []byte, length int) bool {
 	return length >= len(TypeGroup) && string(start[:n]) == shared[:n] // no protected type is shorter
 }
 
+// EntryDigits is the length of the number in the key of an entry.
+const EntryDigits = 19
+
+// SplitEntry returns the journal and the number of a key that has the form of an entry. For any other key, the number is 0.
+func SplitEntry(key string) (journal string, number int64) {
+	journal, digits, _ := strings.CutLast(key, "/")
+	if len(digits) != EntryDigits {
+		return key, 0
+	}
+	n, err := strconv.ParseUint(digits, 10, 63)
+	if err != nil {
+		return key, 0
+	}
+	return journal, int64(n)
+}
+
 // Position is how far a consumer group has handled a journal. Its text form is NUMBER@ID, such as 42@0.
 type Position struct {
 	Number  int64 // of the last entry that the group has passed; 0 lies before entry 1

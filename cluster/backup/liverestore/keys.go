@@ -4,25 +4,22 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
 // suffixBytes is the length of the slash and the digits that end the key of an entry.
-const suffixBytes = 1 + 19
+const suffixBytes = 1 + keyformat.EntryDigits
 
 // splitEntry returns the journal and the number of a key that has the form of an entry. For other keys it returns the key and 0. The first
 // digit must be 0: no journal gets beyond that by appends, but a time in nanoseconds has 19 digits too.
 func splitEntry(key string) (journal string, number int64) {
-	slash := len(key) - suffixBytes
-	if slash <= 0 || key[slash:slash+2] != "/0" || !ring.HasTag([]byte(key[:slash])) {
+	journal, number = keyformat.SplitEntry(key)
+	if number == 0 || key[len(journal)+1] != '0' || !ring.HasTag([]byte(journal)) {
 		return key, 0
 	}
-	n, err := strconv.ParseUint(key[slash+1:], 10, 63)
-	if err != nil || n == 0 {
-		return key, 0
-	}
-	return key[:slash], int64(n)
+	return journal, number
 }
 
 // HasEntryForm reports whether a key may be an entry of a journal.

@@ -119,6 +119,14 @@ func Counted(n int, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
+// CountedEntries is Counted for the entries of journals.
+func CountedEntries(n int64) string {
+	if n == 1 {
+		return "1 entry"
+	}
+	return fmt.Sprintf("%d entries", n)
+}
+
 // AppendPlain appends s as it is if it is printable text that does not look quoted, and quotes it otherwise.
 func AppendPlain(dst []byte, s string) []byte {
 	plain := utf8.ValidString(s) && s != "" && s[0] != '"' &&

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
-	"strings"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
@@ -33,9 +31,7 @@ func New(ctx context.Context, c *client.Client, token *api.Token, cfg liverestor
 	readable := []string{""}
 	if token != nil {
 		readable = token.Read
-		cfg.Unreadable = func(key string) bool {
-			return !slices.ContainsFunc(readable, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
-		}
+		cfg.Unreadable = func(key string) bool { return !keyformat.HasAnyPrefix(key, readable) }
 	}
 	groups, err := c.Groups(ctx)
 	protects := err == nil

@@ -176,7 +176,7 @@ func (a *app) rollBack(ctx context.Context, c *client.Client, f *rollbackFlags) 
 	if err != nil {
 		return fmt.Errorf("%w\nThe rollback is not complete, and the group's workers may wait for it: run the command again", err)
 	}
-	return a.Printf("rolled back %q, with %s to handle; the state before is in %s\n", plan.Positions, entries(count.Again), f.backup.Name)
+	return a.Printf("rolled back %q, with %s to handle; the state before is in %s\n", plan.Positions, cli.CountedEntries(count.Again), f.backup.Name)
 }
 
 func describeRollback(p *rollback.Plan, backupPrefix, file string) string {
@@ -189,20 +189,13 @@ func describeRollback(p *rollback.Plan, backupPrefix, file string) string {
 	line(p.State == "", "creates the group; journals that began and were deleted since the source cannot be counted")
 	line(p.State == keyformat.RollingBack, "overrides a rollback that is not complete; only the backup of that one can undo it")
 	journals := cli.Counted(p.Count.Journals, "journal")
-	line(true, "sets the position in %s of %q, with %s to handle", journals, p.Journals, entries(p.Count.Again))
+	line(true, "sets the position in %s of %q, with %s to handle", journals, p.Journals, cli.CountedEntries(p.Count.Again))
 	line(len(p.Effects) > 0, "replaces %s below %q by %d", cli.Counted(p.EffectKeys, "key"), p.Effects, p.SourceEffectKeys)
 	line(p.Count.Changed > 0, `stops %s as changed, until "ringkv group skip"`, cli.Counted(p.Count.Changed, "journal"))
-	line(p.Count.Lost > 0, "loses the effects of %s, which the journals no longer have", entries(p.Count.Lost))
+	line(p.Count.Lost > 0, "loses the effects of %s, which the journals no longer have", cli.CountedEntries(p.Count.Lost))
 	line(p.Count.Ahead > 0, `leaves %d of those to "ringkv group skip", because they follow entries that are left`, p.Count.Ahead)
 	line(p.Count.Uncounted, "loses the effects of journals that were deleted since, which cannot be counted")
 	line(backupPrefix == "", "first backs up the whole cluster to %s", file)
 	line(backupPrefix != "", "first backs up %q to %s", backupPrefix, file)
 	return fmt.Sprintf("the rollback of %q\n%s", p.Positions, &text)
-}
-
-func entries(n int64) string {
-	if n == 1 {
-		return "1 entry"
-	}
-	return fmt.Sprintf("%d entries", n)
 }

@@ -63,7 +63,7 @@ func (d *prefixDelete) deleteAll(ctx context.Context, c *client.Client) error {
 func (d *prefixDelete) survey(ctx context.Context) error {
 	d.counters = map[string]bool{}
 	for item, err := range d.c.List(ctx, client.ListOptions{Prefix: d.prefix, KeysOnly: true, PageSize: api.MaxListLimit}) {
-		parent := item.Key[:max(strings.LastIndex(item.Key, "/"), 0)]
+		parent, number := keyformat.SplitEntry(item.Key)
 		switch {
 		case err != nil:
 			return err
@@ -71,7 +71,7 @@ func (d *prefixDelete) survey(ctx context.Context) error {
 			d.counters[item.Key] = true
 		case keyformat.IsProtected(item.ContentType):
 			return fmt.Errorf("%w: %s", client.ErrProtected, keyformat.WhyUndeletable(item.Key, item.ContentType))
-		case d.withJournals && !d.counters[parent] && strings.HasPrefix(parent, d.prefix) && len(item.Key) == len(client.EntryKey(parent, 1)):
+		case d.withJournals && number > 0 && !d.counters[parent] && strings.HasPrefix(parent, d.prefix):
 			d.counters[parent] = false // a journal of 0.9.0 may have groups too
 		}
 		d.keys++

@@ -2,7 +2,6 @@ package keycmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -59,18 +58,6 @@ func entryAfter(ctx context.Context, c *client.Client, key string, after client.
 	return client.Entry{}, nil
 }
 
-// entryAt returns the entry with this number; the zero Entry if it is absent.
-func entryAt(ctx context.Context, c *client.Client, key string, number int64) (client.Entry, error) {
-	if number == 0 {
-		return client.Entry{}, nil
-	}
-	item, err := c.Get(ctx, client.EntryKey(key, number))
-	if errors.Is(err, client.ErrNotFound) {
-		return client.Entry{}, nil
-	}
-	return client.Entry{Position: client.JournalPosition{Number: number, Version: item.Version}, Value: item.Value}, err
-}
-
 // skipLine returns "ringkv group skip" with these arguments, for a shell.
 func skipLine(args ...string) string {
 	words := append([]string{"ringkv", "group", "skip"}, args...)
@@ -86,10 +73,3 @@ func skipLine(args ...string) string {
 var shellWord = regexp.MustCompile(`^[\w./:-]+$`)
 
 func plain(text string) string { return string(cli.AppendPlain(nil, text)) }
-
-func countedEntries(n int64) string {
-	if n == 1 {
-		return "1 entry"
-	}
-	return fmt.Sprintf("%d entries", n)
-}

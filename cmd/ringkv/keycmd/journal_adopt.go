@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strconv"
 	"strings"
 	"sync"
@@ -193,12 +194,12 @@ func (r *adoption) planUndo(ctx context.Context, counter client.Item) (*client.T
 		return nil, cmp.Or(err, unfit(key, "has entries, so it is a journal: if they were appended by mistake, delete them first"))
 	}
 	write := client.NewTxn(r.options...).Put(key, counter.Value)
-	cut := strings.LastIndex(key, "/") + 1
+	folder, name := path.Split(key)
 	for _, g := range r.groups {
-		if g.Journals != key[:cut] {
+		if g.Journals != folder {
 			continue
 		}
-		position, err := r.c.Get(ctx, g.Positions+key[cut:])
+		position, err := r.c.Get(ctx, g.Positions+name)
 		if err != nil && !errors.Is(err, client.ErrNotFound) {
 			return nil, err
 		}
@@ -206,7 +207,7 @@ func (r *adoption) planUndo(ctx context.Context, counter client.Item) (*client.T
 			return nil, unfit(key, fmt.Sprintf(`is a journal in which the group %q has advanced: run "ringkv journal delete", `+
 				"and then put the number %s again", g.Positions, counter.Value))
 		}
-		write.IfVersion(g.Positions+key[cut:], position.Version).Delete(g.Positions + key[cut:]).Delete(g.Positions + "problems/" + key[cut:])
+		write.IfVersion(g.Positions+name, position.Version).Delete(g.Positions + name).Delete(g.Positions + keyformat.GroupProblems + name)
 	}
 	return write, nil
 }
@@ -230,8 +231,8 @@ func readCounter(ctx context.Context, c *client.Client, key string) (counter cli
 	case last < 0 || string(counter.Value) != strconv.FormatInt(last, 10) || ofGroup:
 		return counter, false, unfit(key, "cannot be a journal: its value is not the number of an entry")
 	}
-	entry, err := entryAt(ctx, c, key, last)
-	return counter, entry.Position.Number != 0, err
+	entry, err := c.GetMany(ctx, []string{client.EntryKey(key, last)})
+	return counter, err == nil && last > 0 && entry[0].Version != 0, err
 }
 
 // unfit returns the error for a key that the command must leave alone.

@@ -141,7 +141,7 @@ func (d *deleteRun) print() error {
 		Skipped  int            `json:"skipped"`
 		HeldBy   map[string]int `json:"held_by"`
 	}{d.journals, d.entries, d.opts.DryRun, d.active, d.skipped, d.heldBy},
-		"%s %s with %s\n%s", d.verb(), cli.Counted(d.journals, "journal"), countedEntries(d.entries), kept)
+		"%s %s with %s\n%s", d.verb(), cli.Counted(d.journals, "journal"), cli.CountedEntries(d.entries), kept)
 	if err == nil && d.prefix == "" && kept != "" {
 		return conditionFailed{errors.New("the journal was kept, because it has not ended")}
 	}

@@ -220,7 +220,7 @@ func (t *journalTotals) add(j client.JournalStatus) {
 }
 
 func (t *journalTotals) String() string {
-	text := fmt.Sprintf("%s, %s appended", cli.Counted(t.Journals, "journal"), countedEntries(t.Appended))
+	text := fmt.Sprintf("%s, %s appended", cli.Counted(t.Journals, "journal"), cli.CountedEntries(t.Appended))
 	if t.groupTotals != nil {
 		text += fmt.Sprintf(", backlog %d, %d failing, %d stopped", t.Backlog, t.Failing, t.Stopped)
 	}

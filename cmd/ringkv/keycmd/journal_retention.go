@@ -97,7 +97,7 @@ func (t *retention) run(ctx context.Context, args []string, source journalSource
 		err = conditionFailed{fmt.Errorf("%w\n%s", err, skipFirst)}
 	}
 	if err != nil && t.entries > 0 && !t.opts.DryRun {
-		return fmt.Errorf("deleted %s, then: %w", countedEntries(t.entries), err)
+		return fmt.Errorf("deleted %s, then: %w", cli.CountedEntries(t.entries), err)
 	}
 	if err != nil {
 		return err

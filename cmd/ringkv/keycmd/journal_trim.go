@@ -96,5 +96,5 @@ func (t *trimRun) print() error {
 		Skipped  int            `json:"skipped"`
 		HeldBy   map[string]int `json:"held_by"`
 	}{t.entries, t.opts.DryRun, t.before, t.journals, t.skipped, t.heldBy},
-		"%s %s %s\n%s", t.verb(), countedEntries(t.entries), where, t.heldLines("still needs old entries of"))
+		"%s %s %s\n%s", t.verb(), cli.CountedEntries(t.entries), where, t.heldLines("still needs old entries of"))
 }

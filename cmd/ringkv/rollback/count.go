@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strconv"
-	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -149,7 +147,7 @@ func (p *Plan) examineJournals(ctx context.Context) (journals []*journal, orphan
 		if present.Journal == "" || present.Journal == id || present.Journal == keyformat.ChangedID {
 			orphaned -= present.Number
 		}
-		if (marked || hasPosition || p.past.of(j) != nil) && len(p.Positions+problemsFolder+name) <= api.MaxKeyBytes {
+		if (marked || hasPosition || p.past.of(j) != nil) && len(p.Positions+keyformat.GroupProblems+name) <= api.MaxKeyBytes {
 			journals = append(journals, j)
 			examining.Go(func() error { return p.examine(ctx, j) })
 		}
@@ -192,8 +190,7 @@ func (p *Plan) countEntries(ctx context.Context, j *journal) error {
 		KeysOnly: true, PageSize: api.MaxListLimit,
 	}
 	err := each(p.c.List(ctx, entries), func(it client.Item) error {
-		number, err := strconv.ParseInt(strings.TrimPrefix(it.Key, key+"/"), 10, 64)
-		if err == nil && it.Key == client.EntryKey(key, number) {
+		if of, number := keyformat.SplitEntry(it.Key); of == key && number > 0 {
 			first = min(first, number)
 			j.left++
 		}

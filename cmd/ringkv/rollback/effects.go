@@ -2,7 +2,6 @@ package rollback
 
 import (
 	"context"
-	"iter"
 	"slices"
 	"strings"
 
@@ -21,13 +20,10 @@ func outermost(prefixes []string) (kept []string) {
 	return kept
 }
 
-func (p *Plan) overlapsEffects(prefix string) bool {
-	return slices.ContainsFunc(p.Effects, func(e string) bool { return strings.HasPrefix(e, prefix) || strings.HasPrefix(prefix, e) })
-}
+func (p *Plan) overlapsEffects(prefix string) bool { return keyformat.Overlaps(prefix, p.Effects) }
 
 func (p *Plan) isEffect(key string) bool {
-	hasKey := func(prefix string) bool { return strings.HasPrefix(key, prefix) }
-	return !hasKey(p.Positions) && slices.ContainsFunc(p.Effects, hasKey)
+	return !strings.HasPrefix(key, p.Positions) && keyformat.HasAnyPrefix(key, p.Effects)
 }
 
 // checkEffects refuses effects that are unknown, that the source lacks, or that cannot go back without harm to a journal or another group.
@@ -65,14 +61,10 @@ func checkEffect(it client.Item) error {
 	return nil
 }
 
-func (p *Plan) listKeys(ctx context.Context, prefix string) iter.Seq2[client.Item, error] {
-	return p.c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit})
-}
-
 // listEffects visits the effects in the cluster, without their values.
 func (p *Plan) listEffects(ctx context.Context, visit func(client.Item) error) error {
 	for _, prefix := range p.Effects {
-		err := each(p.listKeys(ctx, prefix), func(it client.Item) error {
+		err := each(p.c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit}), func(it client.Item) error {
 			if !p.isEffect(it.Key) {
 				return nil
 			}

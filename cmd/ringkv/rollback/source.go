@@ -13,9 +13,6 @@ import (
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
-// problemsFolder is the folder below a group's positions in which its workers store why a journal waits.
-const problemsFolder = "problems/"
-
 // Source is a consistent state of the past, such as a backup.
 type Source struct {
 	// Items yields the same keys each time, in any order. They have the names and the TTLs that they get in the cluster, their stored
@@ -148,7 +145,7 @@ func (p *Plan) notePosition(it client.Item) {
 		}
 	}
 	var problem struct{ Kind, Position string }
-	name := nameIn(p.Positions+problemsFolder, it.Key)
+	name := nameIn(p.Positions+keyformat.GroupProblems, it.Key)
 	if name != "" && json.Unmarshal(it.Value, &problem) == nil && problem.Kind == string(client.ProblemChanged) {
 		p.past.journal(name).stopped = problem.Position
 	}

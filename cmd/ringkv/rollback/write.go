@@ -81,6 +81,6 @@ func (p *Plan) writePositions(ctx context.Context, journals []*journal) error {
 		return err
 	}
 	return p.write(ctx, nil, func(add func(change) error) error {
-		return p.listFolder(ctx, p.Positions+problemsFolder, func(_ string, it client.Item) error { return add(change{Item: it, deletes: true}) })
+		return p.listFolder(ctx, p.Positions+keyformat.GroupProblems, func(_ string, it client.Item) error { return add(change{Item: it, deletes: true}) })
 	})
 }
