@@ -174,7 +174,7 @@ func (s *groupStart) plan(ctx context.Context, status JournalStatus) (*Txn, erro
 	}
 	var oldest int64 // 0 if there is no entry
 	if !status.marked || s.definition.From == fromOldest {
-		oldest, err = s.c.oldestEntry(ctx, s.group.Journals+status.Name)
+		oldest, err = s.c.firstListed(ctx, s.group.Journals+status.Name, 1, ListOptions{PageSize: 1})
 	}
 	if err != nil || !status.marked && oldest == 0 { // it may be a balance
 		return nil, err
@@ -195,15 +195,4 @@ func (s *groupStart) plan(ctx context.Context, status JournalStatus) (*Txn, erro
 		position.Number = 0
 	}
 	return s.group.movePosition(status, position), nil
-}
-
-// oldestEntry returns the number of a journal's first entry that is left; 0 if there is none. Errors: *Error.
-func (c *Client) oldestEntry(ctx context.Context, key string) (int64, error) {
-	keys := entryRange(key, 1)
-	for item, err := range c.List(ctx, ListOptions{Prefix: keys.Prefix, Start: keys.Start, End: keys.End, KeysOnly: true, PageSize: 1}) {
-		if number := entryNumber(key, item.Key); err != nil || number > 0 {
-			return number, err
-		}
-	}
-	return 0, nil
 }

@@ -20,7 +20,8 @@ type ImportOptions struct {
 	IfUnchanged bool
 	// OnChanged, if set, is called with each key that counts as ImportResult.Changed, under the same rules as Progress.
 	OnChanged func(key string)
-	// OnProtected, if set, is called with each key that counts as ImportResult.Protected, under the same rules as Progress.
+	// OnProtected, if set, is called with each item's key that is left out because it, or the key in its place, is protected. The rules
+	// of Progress apply.
 	OnProtected func(key string)
 	// Progress, if set, is called after every batch with the result so far, by one goroutine at a time. It must not block.
 	Progress func(ImportResult)
@@ -32,8 +33,6 @@ type ImportResult struct {
 	Existed int // items that IfAbsent left out
 	Changed int // items that IfUnchanged left out, whose keys have another version and another value
 	Equal   int // items that IfUnchanged left out, whose keys have another version but the same value, as after an earlier Import
-	// Protected counts the items that were left out because they, or the keys in their place, are protected.
-	Protected int
 }
 
 // Import writes many items, much faster than Put. Of each item it takes Key, Value, TTL, ContentType and ContentEncoding, so the items of
@@ -66,13 +65,14 @@ func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts 
 		return b.write(ctx, batch, keys, opts.IfAbsent)
 	}
 	var protected string // one of the keys that were left out
+	var leftOut int
 	b.send = func(batch []bulkItem) error {
 		err := write(batch)
 		if len(batch) > 1 || !errors.Is(err, ErrProtected) { // halves finds the key
 			return err
 		}
-		b.record(func(r *ImportResult) {
-			r.Protected++
+		b.record(func(*ImportResult) {
+			leftOut++
 			protected = string(batch[0].op.Key)
 			if opts.OnProtected != nil {
 				opts.OnProtected(protected)
@@ -88,11 +88,11 @@ func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts 
 		}
 		return it, err
 	})
-	if err != nil || result.Protected == 0 {
+	if err != nil || leftOut == 0 {
 		return result, err
 	}
 	const text = `%w: left out %d protected keys of journals or consumer groups, such as this one: "ringkv import" can create journals`
-	return result, &Error{Op: "import", Key: protected, Outcome: api.Committed, Err: fmt.Errorf(text, ErrRestoreIncomplete, result.Protected)}
+	return result, &Error{Op: "import", Key: protected, Outcome: api.Committed, Err: fmt.Errorf(text, ErrRestoreIncomplete, leftOut)}
 }
 
 // importOp returns the operation that writes an item. Errors: *api.InvalidError, *api.LimitError.

@@ -56,7 +56,7 @@ func TestImportLeavesOutProtectedKeys(t *testing.T) {
 			client.Item{Key: "{t}a"}, client.Item{Key: "{t}log", Value: []byte("9")}, client.Item{Key: "{t}b"},
 			client.Item{Key: "{t}at", Value: []byte("1@0"), ContentType: keyformat.TypePosition}, client.Item{Key: "{t}c"},
 		), client.ImportOptions{OnProtected: func(key string) { named = append(named, key) }})
-		if !errors.Is(err, client.ErrRestoreIncomplete) || r != (client.ImportResult{Written: 3, Protected: 2}) || fmt.Sprint(named) != "[{t}log {t}at]" {
+		if !errors.Is(err, client.ErrRestoreIncomplete) || r != (client.ImportResult{Written: 3}) || fmt.Sprint(named) != "[{t}log {t}at]" {
 			t.Errorf("%+v, %q: %v", r, named, err)
 		}
 		if counter, err := c.Get(t.Context(), "{t}log"); err != nil || string(counter.Value) != "1" {

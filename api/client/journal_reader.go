@@ -109,13 +109,21 @@ func (r *journalReader) lookUntilCertain(ctx context.Context) (journalView, erro
 func (r *journalReader) lastNumber(ctx context.Context) (_ int64, err error) {
 	ctx, o := r.c.observe(ctx, r.op, r.key)
 	defer o.end(&err)
-	keys := entryRange(r.key, r.at.Number)
-	for item, err := range r.c.List(ctx, ListOptions{Prefix: keys.Prefix, Start: keys.Start, End: keys.End, Reverse: true, KeysOnly: true}) {
-		if err != nil {
-			return 0, r.failed(err)
-		}
-		if number := entryNumber(r.key, item.Key); number > 0 {
-			return number, nil
+	number, err := r.c.firstListed(ctx, r.key, r.at.Number, ListOptions{Reverse: true})
+	if err != nil {
+		return 0, r.failed(err)
+	}
+	return number, nil
+}
+
+// firstListed lists the entries of a journal from a number on, and returns the number of the first that it gets; 0 if there is none.
+// opts gives the direction and the size of a page. Errors: *Error.
+func (c *Client) firstListed(ctx context.Context, key string, from int64, opts ListOptions) (int64, error) {
+	keys := entryRange(key, from)
+	opts.Prefix, opts.Start, opts.End, opts.KeysOnly = keys.Prefix, keys.Start, keys.End, true
+	for item, err := range c.List(ctx, opts) {
+		if number := entryNumber(key, item.Key); err != nil || number > 0 {
+			return number, err
 		}
 	}
 	return 0, nil

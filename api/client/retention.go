@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,14 +50,6 @@ func (c *Client) ReadJournalBatch(ctx context.Context, keys []string) (_ *Journa
 	return b, nil
 }
 
-// has reports whether b, which may be nil, has read the counter with this full key.
-func (b *JournalBatch) has(key string) (read bool) {
-	if b != nil {
-		_, read = b.counters[key]
-	}
-	return read
-}
-
 // withFreshPlans reads the counter and the groups, and runs attempt. It repeats both after errStalePlan.
 func (t *trim) withFreshPlans(ctx context.Context, attempt func() error) error {
 	for range maxPlans {
@@ -72,9 +65,9 @@ func (t *trim) withFreshPlans(ctx context.Context, attempt func() error) error {
 
 // readCounterAndGroups finds the journal's counter and its groups. Only the first call uses the caller's batch.
 func (t *trim) readCounterAndGroups(ctx context.Context) (err error) {
-	batch, key := t.opts.Batch, t.c.space.full(t.key)
+	batch, key := cmp.Or(t.opts.Batch, &JournalBatch{}), t.c.space.full(t.key)
 	t.opts.Batch = nil
-	if !batch.has(key) {
+	if _, read := batch.counters[key]; !read {
 		batch, err = t.c.ReadJournalBatch(ctx, []string{t.key})
 		if err != nil {
 			return err

@@ -40,28 +40,23 @@ func (c *cluster) Get(ctx context.Context, key string) (liverestore.Item, error)
 }
 
 // List implements liverestore.Cluster.
-func (c *cluster) List(ctx context.Context, prefix, start string) ([]liverestore.Item, string, error) {
-	var next string
-	page, err := Retry(ctx, func() (page []liverestore.Item, err error) {
-		page, next, err = c.listPage(ctx, prefix, start)
-		return page, err
+func (c *cluster) List(ctx context.Context, prefix, start string) (_ []liverestore.Item, next string, _ error) {
+	page, err := Retry(ctx, func() (page []liverestore.Item, _ error) {
+		size := 0
+		for it, err := range c.c.List(ctx, client.ListOptions{Prefix: prefix, Start: start, PageSize: pageKeys}) {
+			if err != nil {
+				return nil, err
+			}
+			page = append(page, ItemOf(&it))
+			size += len(it.Value)
+			if len(page) == pageKeys || size >= pageBytes {
+				next = it.Key + "\x00"
+				break
+			}
+		}
+		return page, nil
 	})
 	return page, next, err
-}
-
-func (c *cluster) listPage(ctx context.Context, prefix, start string) (page []liverestore.Item, next string, _ error) {
-	size := 0
-	for it, err := range c.c.List(ctx, client.ListOptions{Prefix: prefix, Start: start, PageSize: pageKeys}) {
-		if err != nil {
-			return nil, "", err
-		}
-		page = append(page, ItemOf(&it))
-		size += len(it.Value)
-		if len(page) == pageKeys || size >= pageBytes {
-			return page, it.Key + "\x00", nil
-		}
-	}
-	return page, "", nil
 }
 
 // Write implements liverestore.Cluster.

@@ -92,10 +92,8 @@ func (r *groupRun) unknown() error {
 }
 
 func (r *groupRun) hasKeys(ctx context.Context, prefix string) (bool, error) {
-	for _, err := range r.c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, Limit: 1}) {
-		return err == nil, err
-	}
-	return false, nil
+	item, err := firstOf(r.c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, Limit: 1}))
+	return item.Key != "", err
 }
 
 // confirm prints a plan, and asks.

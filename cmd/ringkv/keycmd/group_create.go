@@ -57,11 +57,8 @@ func (a *app) groupCreateCommand() *cobra.Command {
 }
 
 func (r *groupRun) create(ctx context.Context, g client.Group, from string) error {
-	for _, err := range r.c.Journals(ctx, g) { // it refuses wrong folders, so that the plan does not name them
-		if err != nil {
-			return err
-		}
-		break
+	if _, err := firstOf(r.c.Journals(ctx, g)); err != nil { // it refuses wrong folders, so that the plan does not name them
+		return err
 	}
 	var plan string
 	switch {

@@ -170,7 +170,7 @@ func (r *skipRun) planNext(ctx context.Context, s *skip) error {
 	if s.to == 0 {
 		after = client.JournalStart()
 	}
-	entry, err := entryAfter(ctx, r.c, r.group.Journals+j.Name, after)
+	entry, err := firstOf(r.c.Entries(ctx, r.group.Journals+j.Name, after))
 	trimmed, isTrimmed := errors.AsType[*client.TrimmedError](err)
 	switch {
 	case isTrimmed:

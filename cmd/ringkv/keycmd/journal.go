@@ -1,8 +1,8 @@
 package keycmd
 
 import (
-	"context"
 	"fmt"
+	"iter"
 	"regexp"
 	"strings"
 
@@ -50,12 +50,12 @@ func hasProblem(j client.JournalStatus, kind client.ProblemKind) bool {
 	return j.Problem != nil && j.Problem.Kind == kind
 }
 
-// entryAfter returns the entry that follows a position; the zero Entry at the end of the journal.
-func entryAfter(ctx context.Context, c *client.Client, key string, after client.JournalPosition) (client.Entry, error) {
-	for entry, err := range c.Entries(ctx, key, after) {
-		return entry, err
+// firstOf returns the first element of a listing; zero if it is empty.
+func firstOf[T any](listing iter.Seq2[T, error]) (zero T, _ error) {
+	for element, err := range listing {
+		return element, err
 	}
-	return client.Entry{}, nil
+	return zero, nil
 }
 
 // skipLine returns "ringkv group skip" with these arguments, for a shell.

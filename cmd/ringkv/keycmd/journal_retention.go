@@ -145,11 +145,9 @@ func (t *retention) walk(ctx context.Context, source journalSource, work journal
 // inFolder is the journalSource of --prefix.
 func (t *retention) inFolder(ctx context.Context, visit func(key string) error) error {
 	for _, positions := range t.opts.Positions { // if PREFIX has a typo, there is no journal whose work could refuse the group
-		for _, err := range t.c.Journals(ctx, client.Group{Journals: t.prefix, Positions: positions}) {
-			if errors.Is(err, client.ErrInvalid) { // the work has better words for a missing permission
-				return err
-			}
-			break
+		_, err := firstOf(t.c.Journals(ctx, client.Group{Journals: t.prefix, Positions: positions}))
+		if errors.Is(err, client.ErrInvalid) { // the work has better words for a missing permission
+			return err
 		}
 	}
 	return visitJournals(ctx, t.c, t.prefix, t.warn, visit)

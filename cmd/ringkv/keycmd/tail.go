@@ -124,7 +124,7 @@ func lastEntries(ctx context.Context, c *client.Client, key string, n int64) (af
 	}
 	last, _ = counter.Int() // 0 if it is absent. The first read refuses a key that is no counter
 	after.Number = max(last-n, 0)
-	_, err = entryAfter(ctx, c, key, after)
+	_, err = firstOf(c.Entries(ctx, key, after))
 	if trimmed, ok := errors.AsType[*client.TrimmedError](err); ok {
 		return client.JournalPosition{Number: trimmed.First - 1}, last, nil
 	}
