@@ -176,7 +176,8 @@ func (a *app) rollBack(ctx context.Context, c *client.Client, f *rollbackFlags) 
 	if err != nil {
 		return fmt.Errorf("%w\nThe rollback is not complete, and the group's workers may wait for it: run the command again", err)
 	}
-	return a.Printf("rolled back %q, with %s to handle; the state before is in %s\n", plan.Positions, cli.CountedEntries(count.Again), f.backup.Name)
+	again := cli.CountedEntries(count.Again)
+	return a.Printf("rolled back %q, with %s to handle; the state before is in %s\n", plan.Positions, again, f.backup.Name)
 }
 
 func describeRollback(p *rollback.Plan, backupPrefix, file string) string {

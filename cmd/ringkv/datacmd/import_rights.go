@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"slices"
-	"strings"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
@@ -80,16 +78,12 @@ func checkItems(
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
-		if !covers(token.Write, item.Key) {
+		if !keyformat.HasAnyPrefix(item.Key, token.Write) {
 			return fmt.Errorf(lacks, api.ErrForbidden, token.Name, "write", item.Key, "use a token that covers all keys")
 		}
-		if key, remedy := toRead(&item); key != "" && !covers(token.Read, key) {
+		if key, remedy := toRead(&item); key != "" && !keyformat.HasAnyPrefix(key, token.Read) {
 			return fmt.Errorf(lacks, api.ErrForbidden, token.Name, "read", key, remedy)
 		}
 	}
 	return nil
-}
-
-func covers(prefixes []string, key string) bool {
-	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }

@@ -15,8 +15,6 @@ import (
 // journalsAtOnce is the number of journals that trim, delete and skip work on at a time.
 const journalsAtOnce = 16
 
-const positionsUsage = "the folder of the group's positions, such as points/at/"
-
 func (a *app) journalCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "journal",

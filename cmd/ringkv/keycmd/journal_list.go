@@ -62,7 +62,7 @@ func (a *app) journalListCommand() *cobra.Command {
 		},
 	})
 	cmd.Flags().Lookup("timeout").Usage = cli.ListingTimeout
-	cmd.Flags().Var(singleFlag(&g.Positions, "FOLDER"), "positions", positionsUsage)
+	cmd.Flags().Var(singleFlag(&g.Positions, "FOLDER"), "positions", "the folder of the group's positions, such as points/at/")
 	cmd.Flags().BoolVar(&onlyProblems, "problems", false, "print only the journals that fail or need an operator")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON lines")
 	a.AcceptPrefix(cmd, true)

@@ -81,6 +81,7 @@ func (p *Plan) writePositions(ctx context.Context, journals []*journal) error {
 		return err
 	}
 	return p.write(ctx, nil, func(add func(change) error) error {
-		return p.listFolder(ctx, p.Positions+keyformat.GroupProblems, func(_ string, it client.Item) error { return add(change{Item: it, deletes: true}) })
+		problems := p.Positions + keyformat.GroupProblems
+		return p.listFolder(ctx, problems, func(_ string, it client.Item) error { return add(change{Item: it, deletes: true}) })
 	})
 }
