@@ -35,7 +35,7 @@ func monitoredScript(t *testing.T, play func(*monitoredGroup)) {
 // startWorker returns a function that stops the worker as SIGTERM does, and one that kills it: its key then stays.
 func (g *monitoredGroup) startWorker() (stop, kill func()) {
 	c := g.newClient(g.desk, client.Config{Nodes: []string{g.nodes[0].http()}})
-	group := client.Group{Journals: "j/", Positions: "at/", MaxLag: groupMaxLag, OnProblem: func(client.JournalProblem) {}}
+	group := client.Group{Journals: "j/", Positions: "at/", Effects: []string{}, MaxLag: groupMaxLag, OnProblem: func(client.JournalProblem) {}}
 	stop = routine.Start(g.t.Context(), func(ctx context.Context) {
 		err := c.WithPrefix("shop/").Consume(ctx, group, func(ctx context.Context, _ *client.Tx, e client.GroupEntry) error {
 			for routine.Sleep(ctx, g.takes) && g.hangs.Load() && e.Name == "{0}" {
@@ -135,7 +135,7 @@ func TestRestartsHideNoWarning(t *testing.T) {
 				g.hangs.Store(false)
 				g.wantWithin(20*time.Second, idle)
 
-				g.must(g.c.Delete(g.within(patience), "shop/j/{1}"))
+				g.wipePrefix(g.c, "shop/j/{1}") // as if its partition had lost its keys
 				_, err := g.c.Transact(g.within(patience), client.NewTxn().Append("shop/j/{DE/1}", nil))
 				g.must(err)
 				g.wantWithin(10*time.Second, idle, "group_stopped")
@@ -146,12 +146,10 @@ func TestRestartsHideNoWarning(t *testing.T) {
 						g.fail("after %d s health says %s", second, g.healthText(g.nodes[0]))
 					}
 				}
-				_, err = g.c.DeletePrefix(g.within(patience), "shop/j/{1}")
-				g.must(err)
 				_, err = g.c.DeleteJournal(g.within(patience), "shop/j/{1}", client.DeleteJournalOptions{Positions: []string{"shop/at/"}})
 				g.must(err)
 				g.wantWithin(20*time.Second, idle, "group_stopped")
-				_, err = g.c.DeletePrefix(g.within(patience), "shop/j/{DE/")
+				_, err = g.c.DeleteJournal(g.within(patience), "shop/j/{DE/1}", client.DeleteJournalOptions{})
 				g.must(err)
 				g.wantWithin(20*time.Second, idle)
 				end()
