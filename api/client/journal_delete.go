@@ -111,6 +111,10 @@ func (d *journalDelete) deleteIfEnded(ctx context.Context) error {
 	if err := d.deletePlanned(ctx); err != nil {
 		return err
 	}
+	// A restore may have added entries since the listing. They would outlive their journal, and fail the appends to the next one.
+	if left := d.others + len(d.entries); d.last > 0 && left <= api.MaxListLimit {
+		d.ending.IfCount(Range{Prefix: d.key + "/", Start: EntryKey(d.key, 1), End: EntryKey(d.key, d.last) + "\x00"}, 0, left)
+	}
 	if err := d.commit(ctx, d.ending, d.entries); err != nil {
 		return err
 	}

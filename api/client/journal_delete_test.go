@@ -137,6 +137,21 @@ func TestAppendDuringADeleteKeepsTheJournal(t *testing.T) {
 	}
 }
 
+// A restore adds an entry between the trim and the last transaction. A key that is no entry lies among the entries.
+func TestRestoreDuringADeleteLeavesNoEntry(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.append("{1}", 3)
+		note := client.EntryKey("ledger/{1}", 2) + ".note"
+		m.commit(client.NewTxn().Put(note, nil))
+		m.beforeRequest(api.PathTxn, 2, func() { m.commit(client.NewTxn().Put(client.EntryKey("ledger/{1}", 1), nil)) })
+		got, err := m.c.DeleteJournal(t.Context(), "ledger/{1}", client.DeleteJournalOptions{})
+		if keys := m.keys(); !got.Deleted || err != nil || !slices.Equal(keys, []string{note}) {
+			t.Errorf("got %+v, %v; these keys are left: %q", got, err, keys)
+		}
+	})
+}
+
 // A slow worker has read entry 1 without a position. Another one handles it, and the journal is deleted.
 func TestSlowWorkerLeavesNoTraceOfADeletedJournal(t *testing.T) {
 	for name, failure := range map[string]error{"commit": nil, "problem": errors.New("no such parcel")} {

@@ -81,6 +81,7 @@ type trim struct {
 	groups     []api.ConsumerGroup // that consume the journal; they were listed after the counter was read
 	steps      int                 // that have committed
 	unreadable error               // about the stamp of entry result.Before
+	others     int                 // keys that deletePlanned has found among the entries, and has kept
 
 	newStep func() *Txn // returns a transaction with the conditions on which the plan holds
 }
@@ -211,6 +212,7 @@ func (t *trim) entriesBelow(number int64) ListOptions {
 
 // deletePlanned deletes the entries below result.Before. It names each key, since a range could contain keys that are no entries.
 func (t *trim) deletePlanned(ctx context.Context) error {
+	t.others = 0
 	if t.result.Before == 1 {
 		return nil
 	}
@@ -223,6 +225,8 @@ func (t *trim) deletePlanned(ctx context.Context) error {
 		}
 		if entryNumber(t.key, item.Key) > 0 {
 			step = append(step, item.Key)
+		} else {
+			t.others++
 		}
 		if len(step) == trimStep {
 			if err := t.deleteStep(ctx, step); err != nil {
