@@ -38,16 +38,19 @@ func (p *program) observe() {
 // retain trims or deletes some journals. Half the time it names only one of the groups, as an old job would.
 func (p *program) retain() {
 	positions := pick(p.rng, nil, []string{groupA.positions()})
-	var keys []string
-	for range 3 {
-		keys = append(keys, fmt.Sprintf("%s{%d}", shopJournals, p.rng.IntN(p.plan.journals)))
+	keys := []string{shopJournals + p.drawJournal()}
+	s := p.judge.latest()
+	for _, i := range p.rng.Perm(p.plan.journals) {
+		if name := fmt.Sprintf("{%d}", i); s.isFinished(name) && len(keys) < 3 {
+			keys = append(keys, shopJournals+name)
+		}
 	}
 	var batch *client.JournalBatch
 	if p.rng.IntN(2) == 0 {
 		batch, _ = p.c.ReadJournalBatch(p.ctx, keys) // without one, each call reads for itself
 	}
 	for _, key := range keys {
-		if key == shopJournals+lasting || p.rng.IntN(3) == 0 {
+		if key == shopJournals+lasting || p.rng.IntN(4) == 0 {
 			done, err := p.c.Trim(p.ctx, key, client.TrimOptions{Keep: 1 + p.rng.Int64N(2), Positions: positions, Batch: batch})
 			p.noteRetention("a trim of "+key, done, err)
 			p.add(countTrimmed, int(done.Deleted))
@@ -92,7 +95,8 @@ func (p *program) sendBackup(s *shopSnapshot, prefix, into string) (way string, 
 	if p.rng.IntN(3) == 0 {
 		return "by a node", errorOf(p.c.ImportBackup(p.ctx, bytes.NewReader(s.file), prefix, into))
 	}
-	o := restoreOptions{Prefix: prefix, Into: into, Overwrite: p.rng.IntN(2) == 0, Import: p.rng.IntN(2) == 0}
+	o := restoreOptions{Prefix: prefix, Into: into, Overwrite: p.rng.IntN(2) == 0}
+	o.Import = p.rng.IntN(2) == 0 && p.judge.knows(groupA) && p.judge.knows(groupB) // unknown effects do not stop an import
 	return fmt.Sprintf("with %+v", o), restoreAsTheCommand(p.ctx, p.c, s.file, o)
 }
 
@@ -139,6 +143,9 @@ func (p *program) rollBackTo(g shopGroup, source *shopSnapshot, acceptLoss bool)
 	p.judge.tell(func() {
 		account.rollbacks, account.replayed = append(account.rollbacks, call), account.replayed || source == nil
 	})
+	if p.chance(0.5) {
+		p.stirWorkers()
+	}
 	count, err := plan.Run(p.ctx)
 	p.judge.tell(func() {
 		call.ended = p.now()
@@ -159,6 +166,16 @@ func (p *program) rollBackTo(g shopGroup, source *shopSnapshot, acceptLoss bool)
 		p.add(countInterrupted, 1)
 	}
 	return err
+}
+
+// stirWorkers starts turns whose requests leave late, so that they last into the rollback that follows.
+func (p *program) stirWorkers() {
+	txn := client.NewTxn()
+	for range 3 {
+		p.addAppend(txn, fmt.Sprintf("{%d}", p.rng.IntN(p.plan.journals)))
+	}
+	p.stirredUntil.Store(int64(p.now() + 2*time.Second))
+	p.succeeded("an append", errorOf(p.c.Transact(p.ctx, txn)))
 }
 
 // skipStopped does what "ringkv group skip" does, in each journal of a group that has stopped at missing entries, or fails for ever.

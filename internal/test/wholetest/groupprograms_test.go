@@ -25,6 +25,8 @@ type role struct {
 	delay    time.Duration // the most for such a request
 	crashing float64       // the share of its starts that end with a crash
 	lifetime time.Duration // the most before that crash
+
+	stirrable bool // more of its requests leave late when a rollback begins
 }
 
 // program is one start of a client's process, on a host of its own.
@@ -102,7 +104,11 @@ type lateConn struct {
 }
 
 func (c lateConn) Write(b []byte) (int, error) {
-	if p := c.p; p.chance(p.role.delayed) {
+	p := c.p
+	switch {
+	case p.role.stirrable && p.now() < time.Duration(p.stirredUntil.Load()) && p.chance(0.4):
+		routine.Sleep(p.ctx, between(p.rng, 0, 3*p.plan.rollbacks.delay))
+	case p.chance(p.role.delayed):
 		routine.Sleep(p.ctx, between(p.rng, 0, p.role.delay))
 	}
 	return c.Conn.Write(b)

@@ -127,7 +127,7 @@ func drawGroupRun(number uint64) (shape, groupPlan) {
 	}
 	operator := func(pause time.Duration) role {
 		return role{
-			pause: pick(rng, pause, pause, 3*pause), delayed: pick(rng, 0.1, 0.3, 0.8), delay: pick(rng, 300*time.Millisecond, time.Second),
+			pause: pick(rng, pause, pause, 3*pause), delayed: pick(rng, 0.2, 0.4, 0.8), delay: pick(rng, 300*time.Millisecond, time.Second),
 			crashing: pick(rng, 0, 0.2), lifetime: 5 * time.Second,
 		}
 	}
@@ -137,9 +137,9 @@ func drawGroupRun(number uint64) (shape, groupPlan) {
 		expiring: pick(rng, 0, 0.03, 0.1), straying: pick(rng, 0.02, 0.05), stalling: pick(rng, 0.01, 0.05, 0.15),
 		worker: role{
 			pause: 2 * time.Second, delayed: pick(rng, 0.02, 0.1, 0.2), delay: pick(rng, time.Second, 4*time.Second),
-			crashing: 0.8, lifetime: pick(rng, 20*time.Second, time.Minute),
+			crashing: 0.8, lifetime: pick(rng, 20*time.Second, time.Minute), stirrable: true,
 		},
-		retention: operator(2 * time.Second), restores: operator(6 * time.Second), rollbacks: operator(8 * time.Second),
+		retention: operator(2 * time.Second), restores: operator(6 * time.Second), rollbacks: operator(6 * time.Second),
 	}
 	plan.retention.delayed, plan.retention.delay = pick(rng, 0.03, 0.1), pick(rng, time.Second, 8*time.Second)
 	return s, plan
@@ -156,6 +156,7 @@ type groupRun struct {
 	calm            atomic.Bool  // programs suffer no more faults
 	releasedWorkers atomic.Int32 // those that run
 	copies          atomic.Int32
+	stirredUntil    atomic.Int64 // a time of the trace; see stirWorkers
 
 	// Only the run's own goroutine uses what follows.
 	hosts int

@@ -193,6 +193,16 @@ func (s *shopSnapshot) present(name string) []string {
 	return s.journals[name].last()
 }
 
+// isFinished reports whether a journal exists, and every group has handled all of it.
+func (s *shopSnapshot) isFinished(name string) bool {
+	for _, v := range s.groups {
+		if v.State != "" && v.positions[name] < int64(len(s.present(name))) {
+			return false
+		}
+	}
+	return s.present(name) != nil
+}
+
 // hasTwinIn reports whether a journal was deleted and begun again by 0.9.0. Both then have the same id, so a restore may mix them.
 func (s *shopSnapshot) hasTwinIn(later *shopSnapshot) bool {
 	for name, all := range s.journals {

@@ -145,15 +145,14 @@ func (p *program) stray(tx *client.Tx, g shopGroup, prefix, name string) {
 // dawdle makes some calls slow, and freezes the process in others, so that its journals are taken over. It prefers a journal's first
 // entry, whose commit has no position to rely on.
 func (p *program) dawdle(number int64) {
-	share := p.plan.stalling
-	if number == 1 {
-		share *= 4
-	}
-	if !p.chance(share) {
+	d, freezes := between(p.rng, 0, pick(p.rng, time.Second, time.Second, 10*time.Second)), p.rng.IntN(2) == 0
+	switch {
+	case number == 1 && p.chance(0.1):
+		d, freezes = between(p.rng, 5*time.Second, 20*time.Second), true
+	case !p.chance(p.plan.stalling):
 		return
 	}
-	d := between(p.rng, 0, pick(p.rng, time.Second, 5*time.Second, 15*time.Second))
-	if p.rng.IntN(2) == 0 {
+	if freezes {
 		p.Pause(d)
 	}
 	p.add("groups: stalls of workers", 1)

@@ -69,9 +69,10 @@ func testSwitchoverAndBack(t *testing.T, nodes, partitions, otherPartitions int)
 // countEntries runs two workers of a consumer group, which add 1 to a key for each entry.
 func (w *world) countEntries() (stop func()) {
 	c := w.operator()
-	group := client.Group{Journals: "ledger/", Positions: "counter/at/", Takeover: 3 * time.Second, OnProblem: func(p client.JournalProblem) {
-		w.fail("the consumer group: %+v", p)
-	}}
+	group := client.Group{
+		Journals: "ledger/", Positions: "counter/at/", Effects: []string{"counted/"}, Takeover: 3 * time.Second,
+		OnProblem: func(p client.JournalProblem) { w.fail("the consumer group: %+v", p) },
+	}
 	return routine.Start(w.t.Context(), func(ctx context.Context) {
 		var workers sync.WaitGroup
 		for range 2 {
