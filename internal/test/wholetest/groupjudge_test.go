@@ -34,8 +34,8 @@ type appendCall struct{ began, acknowledged time.Duration }
 
 // lossAccount has the entries that a group may lack.
 type lossAccount struct {
-	skipped   map[string]bool // by an operator
-	excused   map[string]bool // a rollback has reported them, or they are older than a group that starts from now
+	skipped   map[string]bool // by an operator, or by a start from now
+	excused   map[string]bool // a rollback has reported them
 	rollbacks []*rollbackCall
 	judged    *shopSnapshot // the last one in which the group was active and undamaged; nil before the first
 
@@ -176,7 +176,7 @@ func (j *groupJudge) checkStart(s *shopSnapshot, g shopGroup) error {
 			return fmt.Errorf("starts from now, but has handled the earlier %s", s.describe(value))
 		}
 		if a.judged == nil && call.began < a.created && (v.missed(value) || v.gone[value]) {
-			a.excused[value] = true
+			a.skipped[value] = true
 			j.add(countBeforeNow, 1)
 		}
 	}

@@ -108,6 +108,10 @@ func (p *program) rollBack() {
 			g = other
 		}
 	}
+	p.rollBackSomewhere(g)
+}
+
+func (p *program) rollBackSomewhere(g shopGroup) {
 	source := p.judge.earlier(p.rng)
 	if p.rng.IntN(12) == 0 {
 		source = nil
@@ -146,6 +150,12 @@ func (p *program) rollBackTo(g shopGroup, source *shopSnapshot, acceptLoss bool)
 	if p.chance(0.5) {
 		p.stirWorkers()
 	}
+	for _, rival := range p.rivals {
+		select {
+		case rival <- g:
+		default:
+		}
+	}
 	count, err := plan.Run(p.ctx)
 	p.judge.tell(func() {
 		call.ended = p.now()
@@ -166,6 +176,21 @@ func (p *program) rollBackTo(g shopGroup, source *shopSnapshot, acceptLoss bool)
 		p.add(countInterrupted, 1)
 	}
 	return err
+}
+
+// rival returns a program that waits until a rollback begins, and then acts beside it with some probability.
+func (r *groupRun) rival(share float64, act func(*program, shopGroup)) func(*program) {
+	began := make(chan shopGroup)
+	r.rivals = append(r.rivals, began)
+	return func(p *program) {
+		select {
+		case g := <-began:
+			if p.chance(share) && routine.Sleep(p.ctx, between(p.rng, 0, p.role.delay)) {
+				act(p, g)
+			}
+		case <-p.ctx.Done():
+		}
+	}
 }
 
 // stirWorkers starts turns whose requests leave late, so that they last into the rollback that follows.

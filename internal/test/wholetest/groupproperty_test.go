@@ -139,7 +139,7 @@ func drawGroupRun(number uint64) (shape, groupPlan) {
 			pause: 2 * time.Second, delayed: pick(rng, 0.02, 0.1, 0.2), delay: pick(rng, time.Second, 4*time.Second),
 			crashing: 0.8, lifetime: pick(rng, 20*time.Second, time.Minute), stirrable: true,
 		},
-		retention: operator(2 * time.Second), restores: operator(6 * time.Second), rollbacks: operator(6 * time.Second),
+		retention: operator(time.Second), restores: operator(6 * time.Second), rollbacks: operator(3 * time.Second),
 	}
 	plan.retention.delayed, plan.retention.delay = pick(rng, 0.03, 0.1), pick(rng, time.Second, 8*time.Second)
 	return s, plan
@@ -151,7 +151,8 @@ type groupRun struct {
 	plan        groupPlan
 	judge       *groupJudge
 	addrs       []string
-	narrowToken string // "" without TLS
+	narrowToken string           // "" without TLS
+	rivals      []chan shopGroup // each gets the group of a rollback that begins, if it is waiting
 
 	calm            atomic.Bool  // programs suffer no more faults
 	releasedWorkers atomic.Int32 // those that run
@@ -259,13 +260,16 @@ func (r *groupRun) upgrade() {
 }
 
 func (r *groupRun) startOperators() (stops []func()) {
-	for i := range 2 {
-		stops = append(stops, r.repeat(fmt.Sprint("retention ", i+1), r.plan.retention, (*program).retain))
-		if r.plan.rollsBack {
-			stops = append(stops, r.repeat(fmt.Sprint("rollback ", i+1), r.plan.rollbacks, (*program).rollBack))
-		}
+	if r.plan.rollsBack {
+		prompt := role{pause: time.Second, delayed: r.plan.rollbacks.delayed / 2, delay: r.plan.rollbacks.delay}
+		rollBack, retain := r.rival(0.5, (*program).rollBackSomewhere), r.rival(1, func(p *program, _ shopGroup) { p.retain() })
+		stops = append(stops,
+			r.repeat("rival rollback", prompt, rollBack),
+			r.repeat("rival retention", prompt, retain),
+			r.repeat("rollback", r.plan.rollbacks, (*program).rollBack))
 	}
 	stops = append(stops,
+		r.repeat("retention", r.plan.retention, (*program).retain),
 		r.repeat("restore", r.plan.restores, (*program).restore),
 		r.repeat("skip", r.plan.restores, func(p *program) {
 			for _, g := range shopGroups {
