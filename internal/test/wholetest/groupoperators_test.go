@@ -111,8 +111,15 @@ func (p *program) rollBack() {
 	p.rollBackSomewhere(g)
 }
 
+// rollBackSomewhere tries another snapshot after one in which the group was not active.
 func (p *program) rollBackSomewhere(g shopGroup) {
 	source := p.judge.earlier(p.rng)
+	for tries := 0; tries < 3 && p.judge.knows(g) && !source.groups[g].active(); tries++ {
+		if p.rollBackTo(g, source, true) == nil {
+			p.fail("a mistake was not refused: a rollback of %s to a point at which it was %q", g, source.groups[g].State)
+		}
+		source = p.judge.earlier(p.rng)
+	}
 	if p.rng.IntN(12) == 0 {
 		source = nil
 	}
@@ -147,7 +154,7 @@ func (p *program) rollBackTo(g shopGroup, source *shopSnapshot, acceptLoss bool)
 	p.judge.tell(func() {
 		account.rollbacks, account.replayed = append(account.rollbacks, call), account.replayed || source == nil
 	})
-	if p.chance(0.5) {
+	if p.chance(0.7) {
 		p.stirWorkers()
 	}
 	for _, rival := range p.rivals {
@@ -156,6 +163,7 @@ func (p *program) rollBackTo(g shopGroup, source *shopSnapshot, acceptLoss bool)
 		default:
 		}
 	}
+	began := p.now()
 	count, err := plan.Run(p.ctx)
 	p.judge.tell(func() {
 		call.ended = p.now()
@@ -168,6 +176,7 @@ func (p *program) rollBackTo(g shopGroup, source *shopSnapshot, acceptLoss bool)
 	case p.succeeded(what, err):
 		p.note("%s has ended: %+v", what, count)
 		p.add(countRollbacks, 1)
+		p.rollbackTook.Store(int64(p.now() - began))
 	case errors.Is(err, rollback.ErrOverridden):
 		p.add(countOverridden, 1)
 	case refused:
@@ -193,14 +202,19 @@ func (r *groupRun) rival(share float64, act func(*program, shopGroup)) func(*pro
 	}
 }
 
-// stirWorkers starts turns whose requests leave late, so that they last into the rollback that follows.
+// stirWorkers starts turns whose requests leave late, or whose calls are slow, so that they last into the rollback that follows.
 func (p *program) stirWorkers() {
 	txn := client.NewTxn()
-	for range 3 {
-		p.addAppend(txn, fmt.Sprintf("{%d}", p.rng.IntN(p.plan.journals)))
+	for _, i := range p.rng.Perm(p.plan.journals)[:min(p.plan.journals, 5)] {
+		p.addAppend(txn, fmt.Sprintf("{%d}", i))
 	}
 	p.stirredUntil.Store(int64(p.now() + 2*time.Second))
 	p.succeeded("an append", errorOf(p.c.Transact(p.ctx, txn)))
+	routine.Sleep(p.ctx, between(p.rng, 0, 500*time.Millisecond))
+}
+
+func (p *program) isStirred() bool {
+	return p.role.stirrable && p.now() < time.Duration(p.stirredUntil.Load())
 }
 
 // skipStopped does what "ringkv group skip" does, in each journal of a group that has stopped at missing entries, or fails for ever.

@@ -106,7 +106,7 @@ type lateConn struct {
 func (c lateConn) Write(b []byte) (int, error) {
 	p := c.p
 	switch {
-	case p.role.stirrable && p.now() < time.Duration(p.stirredUntil.Load()) && p.chance(0.4):
+	case p.isStirred() && p.chance(0.2):
 		routine.Sleep(p.ctx, between(p.rng, 0, 3*p.plan.rollbacks.delay))
 	case p.chance(p.role.delayed):
 		routine.Sleep(p.ctx, between(p.rng, 0, p.role.delay))

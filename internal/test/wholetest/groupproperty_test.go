@@ -134,7 +134,7 @@ func drawGroupRun(number uint64) (shape, groupPlan) {
 	plan := groupPlan{
 		upgrades: number%2 == 0, adopts: rng.IntN(2) == 0, rollsBack: rng.IntN(8) > 0, journals: pick(rng, 3, 6, 12), duration: time.Minute,
 		takeover: pick(rng, 2*time.Second, 5*time.Second), appendPause: pick(rng, 2*time.Second, 4*time.Second),
-		expiring: pick(rng, 0, 0.03, 0.1), straying: pick(rng, 0.02, 0.05), stalling: pick(rng, 0.01, 0.05, 0.15),
+		expiring: pick(rng, 0, 0.03, 0.1), straying: pick(rng, 0.04, 0.08), stalling: pick(rng, 0.01, 0.05, 0.15),
 		worker: role{
 			pause: 2 * time.Second, delayed: pick(rng, 0.02, 0.1, 0.2), delay: pick(rng, time.Second, 4*time.Second),
 			crashing: 0.8, lifetime: pick(rng, 20*time.Second, time.Minute), stirrable: true,
@@ -158,6 +158,7 @@ type groupRun struct {
 	releasedWorkers atomic.Int32 // those that run
 	copies          atomic.Int32
 	stirredUntil    atomic.Int64 // a time of the trace; see stirWorkers
+	rollbackTook    atomic.Int64 // the duration of the last one
 
 	// Only the run's own goroutine uses what follows.
 	hosts int
