@@ -117,6 +117,8 @@ func (v *groupView) adopted() bool { return v.ID != "" }
 func (v *groupView) missed(value string) bool { return v.passed[value] && v.done[value] == 0 }
 
 func takeShopBackup(ctx context.Context, c *client.Client) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*patience) // a node that has lost its power leaves the stream open
+	defer cancel()
 	stream, err := c.Backup(ctx, shopRoot)
 	if err != nil {
 		return nil, err
