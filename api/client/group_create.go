@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -62,7 +63,7 @@ func (c *Client) defineGroup(ctx context.Context, g *Group, onlyUnused bool) (de
 		case err != nil || d.ID != "":
 			return d, err
 		case d.version != 0:
-			d.From = fromFirst
+			d.From, d.Adopted = fromFirst, true
 		case refusal != nil:
 			return d, refusal
 		default:
@@ -109,7 +110,7 @@ func (c *Client) checkNewGroup(ctx context.Context, g *Group, onlyUnused bool) e
 func (c *Client) checkUnused(ctx context.Context, g *Group) error {
 	listings := []ListOptions{{Prefix: g.Positions, Delimiter: "/", KeysOnly: true}}
 	for _, prefix := range g.Effects {
-		listings = append(listings, ListOptions{Prefix: prefix, KeysOnly: true, Limit: 1})
+		listings = append(listings, ListOptions{Prefix: prefix, KeysOnly: true})
 	}
 	for _, listing := range listings {
 		for item, err := range c.List(ctx, listing) {
@@ -117,6 +118,7 @@ func (c *Client) checkUnused(ctx context.Context, g *Group) error {
 			case errors.Is(err, ErrForbidden): // a handler that only writes its effects needs no permission to read them
 			case err != nil:
 				return err
+			case listing.Prefix != g.Positions && strings.HasPrefix(item.Key, g.Positions): // never an effect
 			case !item.Folded:
 				return &api.InvalidError{
 					Where:  fmt.Sprintf("the group %q", g.Positions),

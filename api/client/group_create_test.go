@@ -225,6 +225,16 @@ func TestWorkerCreatesNoGroupThatCouldRepeatEffects(t *testing.T) {
 	}
 }
 
+func TestLeftoversBelowThePositionsAreNoEffects(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.commit(client.NewTxn().Put("points/at/problems/{0}", nil))
+		want := m.fill(1, 1)
+		m.start(m.c, groupWithEffects([]string{"points/"}), countEntry)
+		m.wantPoints(time.Second, want)
+	})
+}
+
 func TestWorkerCreatesAGroupBesideEffectsIfNoJournalHasEntries(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)

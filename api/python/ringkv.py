@@ -5030,7 +5030,9 @@ class _GroupStart:
             refusal = None if old else self._refusal()
             if refusal and not self._group.definition():  # otherwise another worker has created the group, and has written those keys
                 raise refusal
-            members = {"id": uuid.uuid4().hex, "journals": self._journals, "state": "starting", "from": "first" if old else self._from}
+            members: Dict[str, Any] = {"id": uuid.uuid4().hex, "journals": self._journals, "state": "starting", "from": self._from}
+            if old:
+                members = {**members, "from": "first", "adopted": True}
             if not refusal:
                 self._write(old.version if old else 0, self._with_effects(members))
 

@@ -197,6 +197,7 @@ class TestAdoption(DefinitionTest):
         self.assertEqual(self.values("at/"), {**changed, **dict.fromkeys(["{1}", "{any}", "{start}", "{none}", "{emptied}"], "2@0")})
         self.assertEqual({item.content_type for item in self.kv.list("at/{")}, {ringkv._POSITION_TYPE})
         self.assertEqual(self.values("at/problems/"), {})
+        self.assertTrue(self.kv.get("at/group/journals").json()["adopted"], "a rollback to the start must know that")
 
     def test_busy_old_worker_does_not_hold_up_the_adoption(self):
         def overtaken(group, statuses):

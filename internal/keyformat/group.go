@@ -37,6 +37,8 @@ type Definition struct {
 	Effects  []string   `json:"effects,omitzero"` // nil if they are unknown, and empty if the handler writes nothing
 	State    GroupState `json:"state"`
 	From     string     `json:"from,omitempty"` // while Starting: "first", "oldest" or "now"
+	// Adopted says that the group is older than its definition, so GroupEnded lacks the journals that were deleted before.
+	Adopted bool `json:"adopted,omitempty"`
 }
 
 // ParseDefinition parses the key GroupJournals. Workers of 0.9.0 have stored only the path to the journals, in an ordinary key.

@@ -3,7 +3,6 @@ package rollback
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -94,9 +93,7 @@ func (p *Plan) total(journals []*journal, ended, orphaned int64) Count {
 		}
 	}
 	c.Lost += max(ended+orphaned, had) - handled
-	// A group with a journal of 0.9.0 may have begun before its adoption, and group/ended counts only from there.
-	isAdopted := func(j *journal) bool { return j.id == keyformat.AdoptedID }
-	beforeAdoption := p.past.otherGroup || p.Source == nil && slices.ContainsFunc(journals, isAdopted)
+	beforeAdoption := p.past.otherGroup || p.Source == nil && p.definition.Adopted
 	c.Uncounted = beforeAdoption || ended < had || p.lacksEnded && p.State != ""
 	return c
 }

@@ -409,6 +409,18 @@ func TestLostJournalsAreCounted(t *testing.T) {
 	})
 }
 
+// Workers of 0.9.0 may have finished journals of which nothing is left.
+func TestStartOfAnAdoptedGroupCannotBeCounted(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.put("at/group/journals", "../ledger/")
+		s.put("sum/{finished}", "5")
+		s.append("{7}", "10")
+		s.work(add)
+		s.settle(values{"{7}": "10", "{finished}": "5"})
+		s.refused(to(nil), "cannot be counted")
+	})
+}
+
 func TestSourceBeforeTheAdoption(t *testing.T) {
 	inScene(t, func(s *scene) {
 		version := map[string]api.Version{}

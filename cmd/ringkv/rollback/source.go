@@ -128,7 +128,7 @@ func (p *Plan) readPositions() error {
 		return refuse("the group was not active at that point: check the name %q, or choose another point", p.Positions)
 	case p.State == "":
 		p.definition = saved
-		p.definition.ID = cmp.Or(saved.ID, rand.Text())
+		p.definition.ID, p.definition.Adopted = cmp.Or(saved.ID, rand.Text()), saved.Adopted || saved.ID == ""
 	case saved.Journals != p.definition.Journals:
 		return refuse("the group consumed %q at that point: choose a later one", keyformat.FollowPath(p.Positions, saved.Journals))
 	}
