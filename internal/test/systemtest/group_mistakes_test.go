@@ -38,7 +38,7 @@ func TestMistakesWithGroups(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				mistakes(&operator{T: t, f: f, c: c, folder: name + "/", dir: t.TempDir()})
+				mistakes(&operator{T: t, f: &fleet.Fleet{T: t, Nodes: f.Nodes}, c: c, folder: name + "/", dir: t.TempDir()})
 			})
 		}
 	}, fleet.Secured)
@@ -100,7 +100,7 @@ func retentionBesideAStoppedGroup(o *operator) {
 	o.run("journal trim @ledger/{7} --keep 1 --positions @points/at/", 0, "billing/at/")
 	o.run("journal delete @ledger/{8} --positions @points/at/", 4, "billing/at/")
 	o.refused("journal trim @ledger/{9} --keep 1 --no-consumers", "/at/")
-	o.awaitOutput("status", "No worker of the consumer group @billing/at/")
+	o.awaitOutput("status --json", "No worker of the consumer group @billing/at/")
 	o.work("billing/at/", "billing/sum/")
 	for _, name := range names {
 		o.awaitValue("billing/sum/"+name, 111)
@@ -109,11 +109,12 @@ func retentionBesideAStoppedGroup(o *operator) {
 
 func changedCounters(o *operator) {
 	o.run("put @acct/{7} 500", 0)
-	till := tokenFor(o.T, o.c, api.TokenRequest{Append: []string{o.folder + "acct/"}})
+	till := tokenFor(o.T, o.c, api.TokenRequest{Name: "till", Append: []string{o.folder + "acct/"}})
 	if err := os.WriteFile(filepath.Join(o.dir, "till.token"), []byte(till), 0o600); err != nil {
 		o.Fatal(err)
 	}
-	if out := o.refused("txn --append @acct/{7}=paid --token-file till.token", "ringkv journal adopt"); strings.Contains(out, "50") {
+	out := o.refused("txn --append @acct/{7}=paid --token-file till.token --ca "+authorityFile(o.f), "ringkv journal adopt")
+	if regexp.MustCompile(`\b50[01]\b`).MatchString(out) {
 		o.Errorf("a token that may only append has learned the balance:\n%s", out)
 	}
 	o.awaitValue("acct/{7}", 500)
@@ -162,7 +163,7 @@ func failingAndMissingEntries(o *operator) {
 	o.work("at/", "sum/")
 	o.awaitValue("sum/{healthy}", 5)
 	o.awaitOutput("journal list @ledger/ --positions @at/", `\{failing\} .* failing: entry 2: no such account`, `\{trimmed\} .* trimmed: `)
-	o.awaitOutput("status", "The consumer group @at/ has stopped at 1 journal")
+	o.awaitOutput("status --json", "The consumer group @at/ has stopped at 1 journal")
 	o.run("group skip @at/ --yes", 0)
 	o.awaitValue("sum/{trimmed}", 110)
 	o.awaitValue("sum/{failing}", 1)

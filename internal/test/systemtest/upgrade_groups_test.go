@@ -37,7 +37,12 @@ func testUpgradeBesideAConsumerGroup(t *testing.T) {
 	f.Use(fleet.Released(t), 0, 1, 2)
 	c := f.StartAll()
 	tlsConfig, _ := fleet.Credentials()
-	till := connect(f, client.Config{Nodes: f.Addrs(), TLS: tlsConfig, Token: tokenFor(t, c, api.TokenRequest{Append: []string{"purchases/"}})})
+	mayAppend := tokenFor(t, c, api.TokenRequest{Name: "till", Append: []string{"purchases/"}})
+	till, err := client.New(client.Config{Nodes: f.Addrs(), TLS: tlsConfig, Token: mayAppend})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = till.Close() })
 	b := &boxOffice{f: f, c: c, spent: make(map[string]int)}
 	oldWorker := startTutorialWorker(f, c, program, source)
 
@@ -90,7 +95,6 @@ func testUpgradeBesideAConsumerGroup(t *testing.T) {
 
 func tokenFor(t *testing.T, c *client.Client, r api.TokenRequest) string {
 	t.Helper()
-	r.Name = fmt.Sprint("program-", len(r.Read))
 	token, err := c.CreateToken(t.Context(), r)
 	if err != nil {
 		t.Fatal(err)
@@ -98,19 +102,27 @@ func tokenFor(t *testing.T, c *client.Client, r api.TokenRequest) string {
 	return token.Token
 }
 
+// authorityFile returns a file with the certificates of a secured cluster.
+func authorityFile(f *fleet.Fleet) string {
+	f.T.Helper()
+	file := filepath.Join(f.T.TempDir(), "ca.pem")
+	if err := os.WriteFile(file, []byte(f.Ringkv("ca", "--secret-file", fleet.SecretFile())), 0o600); err != nil {
+		f.T.Fatal(err)
+	}
+	return file
+}
+
 // startTutorialWorker runs a program with the Python client of a source tree until the test ends. The channel gets the result of its exit.
 func startTutorialWorker(f *fleet.Fleet, c *client.Client, program, source string) <-chan error {
 	t := f.T
 	t.Helper()
-	authority := filepath.Join(t.TempDir(), "ca.pem")
-	if err := os.WriteFile(authority, []byte(f.Ringkv("ca", "--secret-file", fleet.SecretFile())), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	token := tokenFor(t, c, api.TokenRequest{Read: []string{"purchases/", "loyalty/", "points/"}, Write: []string{"loyalty/", "points/"}})
+	token := tokenFor(t, c, api.TokenRequest{
+		Name: "loyalty", Read: []string{"purchases/", "loyalty/", "points/"}, Write: []string{"loyalty/", "points/"},
+	})
 	var log testlog.Log
 	cmd := exec.CommandContext(t.Context(), "python3", "-B", "-c", program)
 	cmd.Env = append(os.Environ(), "PYTHONPATH="+filepath.Join(source, "api/python"), "RINGKV_NODES="+strings.Join(f.Addrs(), ","),
-		"RINGKV_CA="+authority, "RINGKV_TOKEN="+token)
+		"RINGKV_CA="+authorityFile(f), "RINGKV_TOKEN="+token)
 	cmd.Stderr = &log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
