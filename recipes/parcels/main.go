@@ -9,7 +9,8 @@
 //	go run ./recipes/parcels notify            # notifies of each event until Ctrl-C; several may run
 //	go run ./recipes/parcels sweep 90          # escalates, and removes delivered parcels after 90 days; several may run
 //
-// Retention waits for "notify", which must see each event. Searches and sweeps report a damaged record by its key, and go on.
+// Retention waits for "notify", which must see each event, and reports an error until that has run once. Searches and sweeps report a
+// damaged record by its key, and go on.
 //
 // A command exits with 3 if it is refused, if an index is missing, or if it has met a damaged record. After any other error, run it again.
 package main

@@ -65,6 +65,9 @@ func newDepot(t *testing.T) *depot {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
+	if err := c.CreateGroup(t.Context(), client.Group{Journals: journals, Positions: positions}); err != nil { // as the first "notify" does
+		t.Fatal(err)
+	}
 	return &depot{carrier: carrier{c}, t: t, nodes: cluster.Addrs(), node: cluster.Nodes[0]}
 }
 
@@ -390,7 +393,7 @@ func TestOneDamagedParcelStopsNoOtherEscalation(t *testing.T) {
 			d.write(client.NewTxn().Put(item.Key, []byte(strings.Replace(string(item.Value), edit[0], edit[1], 1))))
 		}
 		g.do("create journal c7 HAM 2001-01-02T00:00:00Z")
-		d.write(client.NewTxn().Put("parcel-events/{journal}", []byte("no counter")))
+		d.write(client.NewTxn(client.Managed()).Put("parcel-events/{journal}", []byte("no counter")))
 
 		report := fmt.Sprint(d.trySweep(time.Now(), time.Hour))
 		t.Log(report)
