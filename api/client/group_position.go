@@ -28,10 +28,11 @@ func (c *Client) Resume(ctx context.Context, g Group, journal JournalStatus, aft
 		return &Error{Op: op, Key: key, Outcome: api.Aborted, Err: err}
 	}
 	d, err := c.readDefinition(ctx, &g)
+	err = cmp.Or(err, journal.checkResume(after.Number))
 	if err == nil && !d.active() {
 		err = d.whyNotActive(g.Positions)
 	}
-	if err := cmp.Or(err, journal.checkResume(after.Number)); err != nil {
+	if err != nil {
 		return failedAs(op, key, err)
 	}
 	t := g.movePosition(journal, keyformat.Position{Number: after.Number, Journal: journal.id})
