@@ -35,7 +35,8 @@ func monitoredScript(t *testing.T, play func(*monitoredGroup)) {
 // startWorker returns a function that stops the worker as SIGTERM does, and one that kills it: its key then stays.
 func (g *monitoredGroup) startWorker() (stop, kill func()) {
 	c := g.newClient(g.desk, client.Config{Nodes: []string{g.nodes[0].http()}})
-	group := client.Group{Journals: "j/", Positions: "at/", Effects: []string{}, MaxLag: groupMaxLag, OnProblem: func(client.JournalProblem) {}}
+	group := client.Group{Journals: "j/", Positions: "at/", Effects: []string{}, MaxLag: groupMaxLag}
+	group.OnProblem = func(client.JournalProblem) {}
 	stop = routine.Start(g.t.Context(), func(ctx context.Context) {
 		err := c.WithPrefix("shop/").Consume(ctx, group, func(ctx context.Context, _ *client.Tx, e client.GroupEntry) error {
 			for routine.Sleep(ctx, g.takes) && g.hangs.Load() && e.Name == "{0}" {

@@ -108,7 +108,8 @@ func (j *groupJudge) judge(s *shopSnapshot) {
 	}
 	for _, g := range shopGroups {
 		v := s.groups[g]
-		j.line("snapshot of %.4f: %s is %q, damaged %t, at %v, changed in %v", s.began.Seconds(), g, v.State, v.damaged, v.positions, v.changed)
+		j.line("snapshot of %.4f: %s is %q, damaged %t, at %v, changed in %v",
+			s.began.Seconds(), g, v.State, v.damaged, v.positions, v.changed)
 		if !v.active() || v.damaged {
 			continue
 		}

@@ -104,7 +104,9 @@ func (p *program) useRedis(g shopGroup) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	command := pick(p.rng, [][]string{{"SET", key, "0"}, {"DEL", key}, {"EXPIRE", key, "1"}, {"RENAME", key, shopStray + "renamed"}, {"FLUSHDB"}}...)
+	command := pick(p.rng, [][]string{
+		{"SET", key, "0"}, {"DEL", key}, {"EXPIRE", key, "1"}, {"RENAME", key, shopStray + "renamed"}, {"FLUSHDB"},
+	}...)
 	_, _ = io.WriteString(conn, rawRedis(command...)) // the read fails too
 	if reply, err := bufio.NewReader(conn).ReadString('\n'); err == nil && !strings.HasPrefix(reply, "-") {
 		p.fail("a mistake was not refused: %v has got %q", command, reply)
@@ -218,13 +220,14 @@ func (p *program) copyTenant(g shopGroup) {
 	}
 	p.add(countCopies, 1)
 	if groups, err := p.c.Groups(p.ctx); p.succeeded("a list of the groups", err) {
-		copied := slices.ContainsFunc(groups, func(listed api.ConsumerGroup) bool { return !strings.HasPrefix(listed.Positions, shopFolder) })
-		if copied || !slices.ContainsFunc(groups, func(listed api.ConsumerGroup) bool { return listed.Positions == g.positions() }) {
+		copied := slices.ContainsFunc(groups, func(l api.ConsumerGroup) bool { return !strings.HasPrefix(l.Positions, shopFolder) })
+		if copied || !slices.ContainsFunc(groups, func(l api.ConsumerGroup) bool { return l.Positions == g.positions() }) {
 			p.fail("after a copy of the shop %s, the cluster lists the groups %+v", way, groups)
 		}
 	}
 	if group := p.settings(g, shopFolder); s.has(g.sums() + lasting) {
-		group.Journals, group.Positions, group.Effects = into+group.Journals, into+group.Positions, []string{into + g.sums()[len(shopFolder):]}
+		group.Journals, group.Positions = into+group.Journals, into+group.Positions
+		group.Effects = []string{into + g.sums()[len(shopFolder):]}
 		p.wantNoWorker(group)
 	}
 }
@@ -236,8 +239,9 @@ func (p *program) useNarrowToken(shopGroup) {
 	}
 	c := p.connectWith(p.narrowToken)
 	defer c.Close()
-	p.refused("an append to a balance by a narrow token", errorOf(c.Transact(p.ctx, client.NewTxn().Append(shopBalance, nil))), client.ErrNotAJournal)
-	_, err := c.Trim(p.ctx, shopJournals+lasting, client.TrimOptions{Keep: 1})
+	_, err := c.Transact(p.ctx, client.NewTxn().Append(shopBalance, nil))
+	p.refused("an append to a balance by a narrow token", err, client.ErrNotAJournal)
+	_, err = c.Trim(p.ctx, shopJournals+lasting, client.TrimOptions{Keep: 1})
 	if !isOneOf(err, client.ErrConditionFailed) { // a group is not active
 		p.refused("a trim by a token that may not read the positions", err, client.ErrForbidden)
 	}

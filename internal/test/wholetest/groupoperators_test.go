@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -40,8 +41,9 @@ func (p *program) retain() {
 	positions := pick(p.rng, nil, []string{groupA.positions()})
 	keys := []string{shopJournals + p.drawJournal()}
 	s := p.judge.latest()
-	for _, i := range p.rng.Perm(p.plan.journals) {
-		if name := fmt.Sprintf("{%d}", i); s.isFinished(name) && len(keys) < 3 {
+	names := slices.Sorted(maps.Keys(s.journals))
+	for _, i := range p.rng.Perm(len(names)) {
+		if name := names[i]; s.isFinished(name) && len(keys) < 3 {
 			keys = append(keys, shopJournals+name)
 		}
 	}
@@ -205,8 +207,9 @@ func (r *groupRun) rival(share float64, act func(*program, shopGroup)) func(*pro
 // stirWorkers starts turns whose requests leave late, or whose calls are slow, so that they last into the rollback that follows.
 func (p *program) stirWorkers() {
 	txn := client.NewTxn()
-	for _, i := range p.rng.Perm(p.plan.journals)[:min(p.plan.journals, 5)] {
-		p.addAppend(txn, fmt.Sprintf("{%d}", i))
+	for range 3 { // the second journal is mostly a new one, in which no group has a position
+		p.addAppend(txn, p.drawJournal())
+		p.addAppend(txn, fmt.Sprintf("{%d}", p.plan.journals+p.rng.IntN(1000)))
 	}
 	p.stirredUntil.Store(int64(p.now() + 2*time.Second))
 	p.succeeded("an append", errorOf(p.c.Transact(p.ctx, txn)))
@@ -297,7 +300,8 @@ func (p *program) settleChanged(s *shopSnapshot, g shopGroup, name string) {
 	p.add("groups: changed journals", 1)
 	values := s.present(name)
 	if values == nil {
-		p.succeeded("a delete of positions", errorOf(p.c.DeleteJournal(p.ctx, shopJournals+name, client.DeleteJournalOptions{})), client.ErrConditionFailed)
+		_, err := p.c.DeleteJournal(p.ctx, shopJournals+name, client.DeleteJournalOptions{})
+		p.succeeded("a delete of positions", err, client.ErrConditionFailed)
 		return
 	}
 	for len(values) > 0 && s.groups[g].done[values[len(values)-1]] == 0 {
@@ -311,6 +315,7 @@ func (p *program) settleChanged(s *shopSnapshot, g shopGroup, name string) {
 	group := p.settings(g, "")
 	journal, err := p.c.JournalStatus(p.ctx, group, name)
 	if err == nil && journal.Problem != nil && journal.Problem.Kind == client.ProblemChanged {
-		p.succeeded("a skip with --to", p.c.Resume(p.ctx, group, journal, client.JournalPosition{Number: int64(len(values))}), client.ErrConditionFailed)
+		err := p.c.Resume(p.ctx, group, journal, client.JournalPosition{Number: int64(len(values))})
+		p.succeeded("a skip with --to", err, client.ErrConditionFailed)
 	}
 }

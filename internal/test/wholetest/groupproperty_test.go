@@ -132,7 +132,8 @@ func drawGroupRun(number uint64) (shape, groupPlan) {
 		}
 	}
 	plan := groupPlan{
-		upgrades: number%2 == 0, adopts: rng.IntN(2) == 0, rollsBack: rng.IntN(8) > 0, journals: pick(rng, 3, 6, 12), duration: time.Minute,
+		upgrades: number%2 == 0, adopts: rng.IntN(2) == 0, rollsBack: rng.IntN(8) > 0,
+		journals: pick(rng, 3, 6, 12), duration: time.Minute,
 		takeover: pick(rng, 2*time.Second, 5*time.Second), appendPause: pick(rng, 2*time.Second, 4*time.Second),
 		expiring: pick(rng, 0, 0.03, 0.1), straying: pick(rng, 0.04, 0.08), stalling: pick(rng, 0.01, 0.05, 0.15),
 		worker: role{
@@ -181,7 +182,10 @@ func (r *groupRun) run() {
 	}()
 	r.repeat("observer", role{}, (*program).observe)
 	appender := role{pause: time.Second, delayed: 0.02, delay: 5 * time.Second}
-	troubles := []func(){r.repeat("appender 1", appender, (*program).appendEntries), r.repeat("appender 2", appender, (*program).appendEntries)}
+	troubles := []func(){
+		r.repeat("appender 1", appender, (*program).appendEntries),
+		r.repeat("appender 2", appender, (*program).appendEntries),
+	}
 	if r.plan.upgrades {
 		r.upgrade()
 	} else {
@@ -208,7 +212,8 @@ func (r *groupRun) openShop() {
 	r.must(errorOf(admin.Transact(r.within(patience), client.NewTxn().Put(shopStock+"1", nil).Put(shopBalance, []byte("500")))))
 	if r.shape.tls {
 		journals := []string{shopJournals}
-		token, err := admin.CreateToken(r.within(patience), api.TokenRequest{Name: "till", Append: []string{"shop/acct/"}, Read: journals, Write: journals})
+		till := api.TokenRequest{Name: "till", Append: []string{"shop/acct/"}, Read: journals, Write: journals}
+		token, err := admin.CreateToken(r.within(patience), till)
 		r.must(err)
 		r.narrowToken = token.Token
 	}
