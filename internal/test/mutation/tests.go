@@ -64,6 +64,7 @@ func tests() []test {
 		once("cluster", "TestChangesHaveTheCausesOfWrites"),
 		once("cluster", "TestSuspensionAtEveryStepOfATransaction"),
 		once("storage", "TestEntriesOverflowTheirBatch"),
+		once("storage", "TestDefinitionsAreIndexedFromLevel18"),
 		once("storage/raftlog", "TestEveryFlippedBitIsNoticed"),
 		once("storage/writeback", "TestScansAmongDeletions"),
 		once("storage/badgerdb", "TestPowerCutAtEveryCall"),
