@@ -69,6 +69,7 @@ var emptyFlags = map[string]struct {
 	"group create": {args: "p/ --journals=j/", refused: "journals effects from yes node" + credentialFlags},
 	"group skip":   {args: "p/ {1}", refused: "to yes node" + credentialFlags},
 	"group delete": {args: "p/", refused: "yes node" + credentialFlags},
+	"group list":   {refused: "json" + clientFlags + credentialFlags},
 	"journal":      {},
 	"group rollback": {
 		args:    "p/ ARCHIVE --at=latest",

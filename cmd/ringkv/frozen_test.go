@@ -50,6 +50,8 @@ var asked = []struct {
 	{command: "group create", args: "group create at/ --journals none/ --from first --yes"},
 	{command: "group skip", args: "group skip none/", code: cli.ExitNotFound},
 	{command: "group delete", args: "group delete none/", code: cli.ExitNotFound},
+	{command: "group list", args: "group list"},
+	{command: "group rollback", args: "group rollback none/ --to-start --yes", code: cli.ExitError},
 	{command: "txn", args: "txn --put k=w", unsafe: true},
 	{command: "txn", args: "txn --exactly-once --put k=w"},
 	{command: "txn status", args: "txn status none", code: cli.ExitNotFound},
