@@ -63,6 +63,7 @@ func tests() []test {
 		once("api/client", "TestFollowWithEveryPartialPage"),
 		once("cluster", "TestChangesHaveTheCausesOfWrites"),
 		once("cluster", "TestSuspensionAtEveryStepOfATransaction"),
+		once("cluster", "TestListOfGroupsWaitsOnlyForLockedDefinitions"),
 		once("storage", "TestEntriesOverflowTheirBatch"),
 		once("storage", "TestDefinitionsAreIndexedFromLevel18"),
 		once("storage/raftlog", "TestEveryFlippedBitIsNoticed"),
