@@ -195,9 +195,12 @@ func (j *groupJudge) checkLosses(s *shopSnapshot, g shopGroup) error {
 		}
 	}
 	fresh := slices.DeleteFunc(slices.Clone(lost), func(value string) bool { return a.excused[value] })
+	explains := func(r *rollbackCall) bool {
+		wereGone := !slices.ContainsFunc(fresh, func(value string) bool { return s.intact[value] })
+		return r.ended >= a.judged.began && (r.reported == uncounted || wereGone && r.covers(lost))
+	}
 	switch {
-	case len(fresh) == 0:
-	case slices.ContainsFunc(a.rollbacks, func(r *rollbackCall) bool { return r.ended >= a.judged.began && r.covers(lost) }):
+	case len(fresh) == 0, slices.ContainsFunc(a.rollbacks, explains):
 	case v.missed(fresh[0]):
 		return fmt.Errorf("has passed %s without its effect, and no report covers its %d new losses", s.describe(fresh[0]), len(fresh))
 	default:

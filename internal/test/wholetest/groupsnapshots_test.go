@@ -96,6 +96,7 @@ type shopSnapshot struct {
 	began    time.Duration
 	items    map[string]client.Item
 	journals map[string]lives // by name
+	intact   map[string]bool  // the values whose entries have existed ever since their append
 	groups   map[shopGroup]*groupView
 }
 
@@ -141,15 +142,20 @@ func readShopSnapshot(file []byte, began time.Duration) (*shopSnapshot, error) {
 
 // interpret finds the journals and the groups. It fails if the journals contradict their log.
 func (s *shopSnapshot) interpret() error {
-	s.journals, s.groups = map[string]lives{}, map[shopGroup]*groupView{}
+	s.journals, s.intact, s.groups = map[string]lives{}, map[string]bool{}, map[shopGroup]*groupView{}
 	for name, counter := range s.below(shopLog) {
 		if strings.Contains(name, "/") {
 			continue
 		}
 		var l lives
 		for i := range numberIn(counter) {
-			if err := l.add(s.items[client.EntryKey(counter.Key, i+1)].Value); err != nil {
+			logged := s.items[client.EntryKey(counter.Key, i+1)]
+			if err := l.add(logged.Value); err != nil {
 				return fmt.Errorf("the journal %s: %w", name, err)
+			}
+			// One transaction gives both one version, and a restore gives another.
+			if entry := s.items[client.EntryKey(shopJournals+name, int64(len(l.last())))]; entry.Version == logged.Version {
+				s.intact[string(entry.Value)] = true
 			}
 		}
 		s.journals[name] = l
