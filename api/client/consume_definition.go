@@ -46,6 +46,11 @@ func (w *worker) noteDefinition(d definition) (handles bool) {
 	w.queue.hold(!handles)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if handles {
+		w.waitsSince = time.Time{}
+	} else if w.waitsSince.IsZero() { // it counts as lag, so health warns of an interrupted rollback even if nobody appends
+		w.waitsSince = time.Now()
+	}
 	if handles && d.version != w.scanned {
 		w.scanned = d.version
 		w.requestScanLocked(true)

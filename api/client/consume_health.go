@@ -49,7 +49,7 @@ func (w *worker) figures() workerFigures {
 	defer w.mu.Unlock()
 	var oldest time.Time
 	oldest, f.Failing, f.Stopped = w.queue.figures()
-	for _, since := range [...]time.Time{oldest, w.requested.since, w.during.since} {
+	for _, since := range [...]time.Time{oldest, w.requested.since, w.during.since, w.waitsSince} {
 		if !since.IsZero() {
 			f.LagMs = max(f.LagMs, time.Since(since).Milliseconds())
 		}

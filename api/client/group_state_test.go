@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -75,6 +76,33 @@ func TestWorkersWaitWhileTheGroupIsRolledBack(t *testing.T) {
 			m.wantPoints(2*time.Second, want)
 		})
 	}
+}
+
+// No entry is appended, but the effects are incomplete.
+func TestInterruptedRollbackCountsAsLag(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		var lagMs atomic.Int64
+		m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+			var report api.GroupReport
+			if r.Method == http.MethodPut && r.URL.Path == api.PathGroups && json.Unmarshal(peekBody(r), &report) == nil {
+				lagMs.Store(report.LagMs)
+			}
+			return false
+		})
+		m.start(m.c, pointsGroup, countEntry)
+		time.Sleep(time.Second)
+		m.setState(keyformat.RollingBack)
+		time.Sleep(time.Minute)
+		if lag := lagMs.Load(); lag < 50_000 {
+			t.Errorf("after a minute the reported lag is %d ms", lag)
+		}
+		m.setState(keyformat.Active)
+		time.Sleep(10 * time.Second)
+		if lag := lagMs.Load(); lag != 0 {
+			t.Errorf("the active group reports a lag of %d ms", lag)
+		}
+	})
 }
 
 func TestIdleWorkerNoticesARollbackThatItHasNotSeen(t *testing.T) {

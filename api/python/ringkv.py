@@ -5571,6 +5571,7 @@ class _Worker:
         self._refused = False  # the cluster has refused a report
         self._scan_due = threading.Event()
         self._scanned = 0  # the version of the last definition that has admitted the worker
+        self._waits_since = math.inf  # for the group to be active again. It counts as lag, so health warns of an interrupted rollback
         self._scan_advanced = 0.0  # when the scan that runs has begun, has found a name, or was reported as failing
         self._watches: Dict[str, Watch] = {}  # by prefix, those that run
         self._turns: Dict[threading.Thread, Optional[_JournalTurn]] = {}  # the threads for turns, each with its last one
@@ -5706,6 +5707,7 @@ class _Worker:
         reported = self._scan_advanced = time.monotonic()
         while not self.ended.is_set():
             definition = self.start.activate(self._rows, self._ttl, self.ended)
+            self._waits_since = math.inf if self.start.admits(definition) else min(self._waits_since, time.monotonic())
             if self.start.admits(definition):
                 if definition.version != self._scanned:
                     self.request_scan(True)
@@ -5817,7 +5819,7 @@ class _Worker:
         with self._state:
             view, phase = self._phase()
             oldest, failing, stopped = self.due.figures()
-            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since), 0.0)
+            lag = max(time.monotonic() - min(oldest, self._requested.since, self._during.since, self._waits_since), 0.0)
         counts = {"lag_ms": int(1000 * lag), "max_lag_ms": int(1000 * self._max_lag), "workers": 1, "failing": failing, "stopped": stopped}
         return {**counts, "view": view, "phase": phase}
 

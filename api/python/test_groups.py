@@ -5,6 +5,7 @@
 import json
 import os
 import tempfile
+import time
 import unittest
 from unittest import mock
 
@@ -307,6 +308,8 @@ class TestOperations(DefinitionTest):
             self.start(effects="seen/")
             self.await_problems({"": "failing"})
         self.assertIn("rolling_back", self.problems[0].reason)
+        [worker] = self.kv._workers
+        self.assertLess(worker._waits_since, time.monotonic(), "the wait counts as lag")
         self.assertEqual((self.group().effects, self.values("seen/")), (None, {}))
         self.define(state="active")
         self.await_seen({"{1}": "a"})

@@ -50,11 +50,13 @@ func (p *Plan) checkEffects(ctx context.Context, groups []api.ConsumerGroup) err
 	}
 	return p.listEffects(ctx, func(it client.Item) error {
 		p.EffectKeys++
-		return checkEffect(it)
+		return p.checkEffect(it)
 	})
 }
 
-func checkEffect(it client.Item) error {
+// checkEffect takes an effect of the cluster or the source.
+func (p *Plan) checkEffect(it client.Item) error {
+	p.unused = slices.DeleteFunc(p.unused, func(prefix string) bool { return strings.HasPrefix(it.Key, prefix) })
 	if keyformat.IsProtected(it.ContentType) {
 		return refuse("cannot roll back: the effects contain a journal, or a key of a group: %q", it.Key)
 	}

@@ -61,6 +61,7 @@ type Plan struct {
 	version    api.Version          // of the definition in the cluster, as it was last read or written
 	lacksEnded bool                 // the cluster has no group/ended, so it gets the source's
 	past       past
+	unused     []string // the undeclared effects below which neither the cluster nor the source has shown a key
 }
 
 // Prepare reads the group and the source. Errors: *RefusedError, those of the source, *client.Error.
@@ -77,12 +78,17 @@ func Prepare(ctx context.Context, c *client.Client, r Request) (*Plan, error) {
 		return nil, err
 	}
 	p.Journals = keyformat.FollowPath(p.Positions, p.definition.Journals)
-	p.Effects = outermost(slices.Concat(keyformat.FollowPaths(p.Positions, p.definition.Effects), r.Effects))
+	declared := keyformat.FollowPaths(p.Positions, p.definition.Effects)
+	p.Effects = outermost(slices.Concat(declared, r.Effects))
+	p.unused = slices.DeleteFunc(slices.Clone(p.Effects), func(prefix string) bool { return slices.Contains(declared, prefix) })
 	if err := p.checkEffects(ctx, groups); err != nil {
 		return nil, err
 	}
 	if err := p.readJournals(); err != nil {
 		return nil, err
+	}
+	if len(p.unused) > 0 { // the true effects would stay, and the group would repeat them
+		return nil, refuse(`no key has the prefix %q: check --effects. If it is right, declare it with "ringkv group create"`, p.unused[0])
 	}
 	if p.Count, _, err = p.count(ctx); err != nil {
 		return nil, err

@@ -524,6 +524,7 @@ func TestRefusedGroups(t *testing.T) {
 		s.refused(rollback.Request{Positions: "at/", Source: withJournal, Effects: []string{"out/"}}, `"out/{1}"`)
 
 		s.put("sum/{7}", "1")
+		s.refused(with("smu/"), `no key has the prefix "smu/"`)
 		s.rollBack(with("sum/"), rollback.Count{})
 		s.settle(values{})
 	})

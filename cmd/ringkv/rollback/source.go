@@ -157,7 +157,7 @@ func (p *Plan) readJournals() error {
 	err := p.Source.each(func(it client.Item) error {
 		if p.isEffect(it.Key) {
 			p.SourceEffectKeys++
-			return checkEffect(it)
+			return p.checkEffect(it)
 		}
 		if rest, ok := strings.CutPrefix(it.Key, p.Journals); ok {
 			name, _, _ := strings.Cut(rest, "/")
