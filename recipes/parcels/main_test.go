@@ -244,7 +244,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	d := newDepot(t)
 	d.do("!"+delivery, "!show DE/1", "!create DE/1 c7 HAM tomorrow", "!create  c7 HAM 2999-01-01T00:00:00Z",
 		"!create \xff c7 HAM 2999-01-01T00:00:00Z", "!sweep -1", "!sweep", "!customer ", "!")
-	d.wantKeys("", 0)
+	d.wantKeys("", 2) // those of the group
 	d.do(creation, "!scan DE/1 s1 created HAM 2001-01-01T08:00:00Z", "!scan DE/1 s1 sorted HAM 2001-01-01T08:00:00+01:00",
 		"!scan DE/1 s1 sorted HAM 0000-01-01T08:00:00Z")
 	d.wantKeys("parcel-events/{DE%2F1}/", 1)

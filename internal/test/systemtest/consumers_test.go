@@ -331,7 +331,7 @@ func (g *mixedGroup) check() {
 			positions := g.values("at/")
 			left = 0
 			for name, end := range ends {
-				if positions[name] != end {
+				if !strings.HasPrefix(positions[name], end+"@") {
 					left++
 				}
 			}
@@ -366,7 +366,7 @@ func (g *mixedGroup) handledBy(w *groupWorker) (entries int) {
 	return entries
 }
 
-// chains reads the journals. It returns the end of each hash chain and the last position by name, and the number of entries.
+// chains reads the journals. It returns the end of each hash chain and the last number by name, and the number of entries.
 func (g *mixedGroup) chains() (chains, ends map[string]string, entries int) {
 	chains, ends = make(map[string]string), make(map[string]string)
 	for item, err := range g.c.List(g.T.Context(), client.ListOptions{Prefix: "ledger/", PageSize: 1000}) {
@@ -375,8 +375,8 @@ func (g *mixedGroup) chains() (chains, ends map[string]string, entries int) {
 		}
 		name, digits, isEntry := strings.Cut(strings.TrimPrefix(item.Key, "ledger/"), "/")
 		if isEntry {
-			ends[name] = fmt.Sprintf("%s.%d", strings.TrimLeft(digits, "0"), item.Version)
-			link := fmt.Appendf(nil, "%s ledger/%s@%s %s", chains[name], name, ends[name], item.Value)
+			ends[name] = strings.TrimLeft(digits, "0")
+			link := fmt.Appendf(nil, "%s ledger/%s@%s.%d %s", chains[name], name, ends[name], item.Version, item.Value)
 			chains[name] = fmt.Sprintf("%x", sha256.Sum256(link))
 			entries++
 		}

@@ -140,7 +140,7 @@ func (p *journalPage) trimmed() {
 	p.shows(40, 16, "Newer")
 	p.Click("Older")
 	p.shows(15, 11, "Older, Oldest")
-	p.commit(client.NewTxn().Delete(client.EntryKey(p.key, 39)).Delete(client.EntryKey(p.key, 38)).Delete(p.key))
+	p.commit(client.NewTxn(client.Managed()).Delete(client.EntryKey(p.key, 39)).Delete(client.EntryKey(p.key, 38)).Delete(p.key))
 	p.Click("Newest")
 	p.UntilText("Entries 39 to 38 are missing.")
 }

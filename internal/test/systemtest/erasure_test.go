@@ -205,7 +205,7 @@ func (e *erasure) write() {
 func (e *erasure) delete() {
 	e.shell(e.commandOfGuide("ringkv delete "))
 	e.Ringkv("delete", "address/{42}")
-	e.Ringkv("delete", "--prefix", "moves/{42}", "--yes")
+	e.Ringkv("delete", "--prefix", "moves/{42}/", "--yes")
 	e.Ringkv("put", "comment", "removed")
 	e.Ringkv("txn", "--touch", "session=1ms")
 }

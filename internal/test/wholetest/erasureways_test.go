@@ -69,6 +69,8 @@ func (x *erasure) writeEveryWay() {
 // remove ends the value of a key in one of the ways that clients have.
 func (x *erasure) remove(key string) {
 	switch way := x.draws.IntN(5); {
+	case strings.HasSuffix(key, "}") && strings.Contains(key, "~append~"): // a counter, as the last step of DeleteJournal removes it
+		x.transact(client.NewTxn(client.Managed()).Delete(key))
 	case way == 0:
 		x.put(key, x.value("put"))
 		return
