@@ -160,8 +160,8 @@ func (r *adoption) change(ctx context.Context, key string) error {
 		_, err = r.c.Transact(ctx, write.IfVersion(key, counter.Version))
 		if err == nil {
 			r.mu.Lock()
-			defer r.mu.Unlock()
 			r.changed++
+			r.mu.Unlock()
 		}
 		if !errors.Is(err, client.ErrConditionFailed) {
 			return err
