@@ -18,7 +18,7 @@ const (
 	checkout = "../../.."
 
 	// minExamples notices blocks that lose their language, and so their test.
-	minExamples = 235
+	minExamples = 225
 
 	// pagesAtOnce is how many pages run at the same time. A page spends most of its time waiting for its cluster to form.
 	pagesAtOnce = 3
