@@ -211,9 +211,15 @@ func (p *program) stirWorkers() {
 		p.addAppend(txn, p.drawJournal())
 		p.addAppend(txn, fmt.Sprintf("{%d}", p.plan.journals+p.rng.IntN(1000)))
 	}
+	p.stirsRequests.Store(p.rng.IntN(2) == 0)
 	p.stirredUntil.Store(int64(p.now() + 2*time.Second))
 	p.succeeded("an append", errorOf(p.c.Transact(p.ctx, txn)))
 	routine.Sleep(p.ctx, between(p.rng, 0, 500*time.Millisecond))
+}
+
+// intoRollback draws a time that ends during the rollback that is beginning, if that takes as long as the last one.
+func (p *program) intoRollback() time.Duration {
+	return between(p.rng, 0, max(time.Duration(p.rollbackTook.Load()), 2*time.Second))
 }
 
 func (p *program) isStirred() bool {
@@ -235,6 +241,7 @@ func (p *program) skipStopped(g shopGroup) {
 		}
 		position := journal.Last - journal.Backlog()
 		skipped, err := p.obstacles(journal.Name, position)
+		skipped = skipped[:min(int64(len(skipped)), journal.Backlog())] // the others are newer than the status
 		if err != nil || len(skipped) == 0 {
 			continue
 		}

@@ -106,8 +106,8 @@ type lateConn struct {
 func (c lateConn) Write(b []byte) (int, error) {
 	p := c.p
 	switch {
-	case p.isStirred() && p.chance(0.2):
-		routine.Sleep(p.ctx, between(p.rng, 0, 3*p.plan.rollbacks.delay))
+	case p.isStirred() && p.stirsRequests.Load() && p.chance(0.4):
+		routine.Sleep(p.ctx, p.intoRollback())
 	case p.chance(p.role.delayed):
 		routine.Sleep(p.ctx, between(p.rng, 0, p.role.delay))
 	}

@@ -159,6 +159,7 @@ type groupRun struct {
 	releasedWorkers atomic.Int32 // those that run
 	copies          atomic.Int32
 	stirredUntil    atomic.Int64 // a time of the trace; see stirWorkers
+	stirsRequests   atomic.Bool  // otherwise the calls of the handler
 	rollbackTook    atomic.Int64 // the duration of the last one
 
 	// Only the run's own goroutine uses what follows.

@@ -147,8 +147,8 @@ func (p *program) stray(tx *client.Tx, g shopGroup, prefix, name string) {
 func (p *program) dawdle(number int64) {
 	d, freezes := between(p.rng, 0, pick(p.rng, time.Second, time.Second, 10*time.Second)), p.rng.IntN(2) == 0
 	switch {
-	case p.isStirred() && p.chance(0.7):
-		d, freezes = between(p.rng, 0, max(time.Duration(p.rollbackTook.Load()), 2*time.Second)), false
+	case p.isStirred() && !p.stirsRequests.Load() && p.chance(0.9):
+		d, freezes = p.intoRollback(), false
 	case number == 1 && p.chance(0.1):
 		d, freezes = between(p.rng, 5*time.Second, 20*time.Second), true
 	case !p.chance(p.plan.stalling):
