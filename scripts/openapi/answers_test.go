@@ -123,6 +123,7 @@ var exchanges = []exchange{
 	{operation: "PUT /v1/admin/archives/{name}", target: "/v1/admin/archives/default", body: `{"lag_ms":0}`, status: 400},
 	{operation: "DELETE /v1/admin/archives/{name}", target: "/v1/admin/archives/default", status: 204},
 	{operation: "DELETE /v1/admin/archives/{name}", target: "/v1/admin/archives/default", status: 404},
+	{operation: "GET /v1/consumer-groups", target: "/v1/consumer-groups", status: 200},
 	{operation: "PUT /v1/consumer-groups", target: "/v1/consumer-groups?positions=at/", body: `{"lag_ms":9,"max_lag_ms":1,"stopped":1}`, status: 204},
 	{operation: "PUT /v1/consumer-groups", target: "/v1/consumer-groups?positions=at/", body: `{"lag_ms":0}`, status: 400},
 	{operation: "GET /v1/cluster/health", status: 200},
