@@ -119,7 +119,8 @@ func TestManyGroupsAreListedAtEveryLevel(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		first := true
 		c := newTestCluster(t, 2, slowTicks, func(c *Config) {
-			if c.Replicas = 1; first {
+			c.Replicas = 1
+			if first {
 				c.Expect, c.FoundingLevel, first = 1, feature.ProtectedKeys-1, false
 			}
 		})

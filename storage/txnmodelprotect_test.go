@@ -39,7 +39,8 @@ func (w *drawer) protect(t *rapid.T, c *command.Command) {
 	if c.Kind == command.KindPut {
 		c.ContentType = drawStoredType(t)
 	}
-	if w.untilUpgrade--; w.untilUpgrade >= 0 {
+	w.untilUpgrade--
+	if w.untilUpgrade >= 0 {
 		return
 	}
 	if c.Kind == command.KindPut || c.Kind == command.KindDelete {

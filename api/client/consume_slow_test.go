@@ -270,20 +270,27 @@ func TestWorkerSaysOnceThatTheClusterTakesNoReports(t *testing.T) {
 	}
 }
 
+// keepReports returns where the last report of a group is kept.
+func (m *market) keepReports() *atomic.Pointer[api.GroupReport] {
+	var last atomic.Pointer[api.GroupReport]
+	last.Store(&api.GroupReport{})
+	m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+		var report api.GroupReport
+		if r.Method == http.MethodPut && r.URL.Path == api.PathGroups && json.Unmarshal(peekBody(r), &report) == nil {
+			last.Store(&report)
+		}
+		return false
+	})
+	return &last
+}
+
 func TestGroupWithoutMaxLagReportsTheDefault(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
-		var maxLagMs atomic.Int64
-		m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
-			var report api.GroupReport
-			if r.Method == http.MethodPut && r.URL.Path == api.PathGroups && json.Unmarshal(peekBody(r), &report) == nil {
-				maxLagMs.Store(report.MaxLagMs)
-			}
-			return false
-		})
+		report := m.keepReports()
 		m.start(m.c, pointsGroup, countEntry)
 		time.Sleep(time.Second)
-		if got := maxLagMs.Load(); got != (5 * time.Minute).Milliseconds() {
+		if got := report.Load().MaxLagMs; got != (5 * time.Minute).Milliseconds() {
 			t.Errorf("the reported MaxLag is %d ms", got)
 		}
 	})

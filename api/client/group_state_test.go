@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -82,24 +81,17 @@ func TestWorkersWaitWhileTheGroupIsRolledBack(t *testing.T) {
 func TestInterruptedRollbackCountsAsLag(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		m := newMarket(t)
-		var lagMs atomic.Int64
-		m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
-			var report api.GroupReport
-			if r.Method == http.MethodPut && r.URL.Path == api.PathGroups && json.Unmarshal(peekBody(r), &report) == nil {
-				lagMs.Store(report.LagMs)
-			}
-			return false
-		})
+		report := m.keepReports()
 		m.start(m.c, pointsGroup, countEntry)
 		time.Sleep(time.Second)
 		m.setState(keyformat.RollingBack)
 		time.Sleep(time.Minute)
-		if lag := lagMs.Load(); lag < 50_000 {
+		if lag := report.Load().LagMs; lag < 50_000 {
 			t.Errorf("after a minute the reported lag is %d ms", lag)
 		}
 		m.setState(keyformat.Active)
 		time.Sleep(10 * time.Second)
-		if lag := lagMs.Load(); lag != 0 {
+		if lag := report.Load().LagMs; lag != 0 {
 			t.Errorf("the active group reports a lag of %d ms", lag)
 		}
 	})

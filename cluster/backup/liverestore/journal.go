@@ -81,7 +81,8 @@ func (j *journal) compare(ctx context.Context, live *Item) (fits bool, _ error) 
 		if isExpiredEntry(&rec.Item) {
 			continue
 		}
-		if j.keys++; state == absent {
+		j.keys++
+		if state == absent {
 			j.absent++
 		}
 	}

@@ -30,7 +30,8 @@ func missingOf(res *Result) string {
 func (tc restoreCase) check(t *testing.T) {
 	for way := range 4 {
 		c, source, want := newFakeCluster(tc.live), parse(tc.source), tc.live+" "+tc.added
-		if c.overwrite = way&1 != 0; c.overwrite {
+		c.overwrite = way&1 != 0
+		if c.overwrite {
 			want += " " + tc.replaced
 		}
 		if way&2 != 0 {
@@ -180,7 +181,8 @@ func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 	for cutAt := 1; ; cutAt++ {
 		c, writes := newFakeCluster(""), 0
 		c.beforeWrite = func() error {
-			if writes++; writes >= cutAt {
+			writes++
+			if writes >= cutAt {
 				return errCut
 			}
 			return nil
@@ -207,7 +209,8 @@ func TestJournalBeginsAgainDuringTheRestore(t *testing.T) {
 	for at := 1; at <= 2; at++ {
 		c, writes := newFakeCluster(""), 0
 		c.beforeWrite = func() error {
-			if writes++; writes == at {
+			writes++
+			if writes == at {
 				clear(c.items)
 				c.set(parse(other)...)
 			}

@@ -88,7 +88,8 @@ func (r *Restore) count(done Counts) {
 
 func (r *Restore) nameJournal(key string) {
 	r.update(func(res *Result) {
-		if res.JournalCount++; len(res.Journals) < maxNamed {
+		res.JournalCount++
+		if len(res.Journals) < maxNamed {
 			res.Journals = append(res.Journals, key)
 		}
 	})

@@ -59,7 +59,8 @@ func (a *app) groupRollbackCommand() *cobra.Command {
 		Args:              cli.UsageArgs(cobra.RangeArgs(1, 2)),
 		ValidArgsFunction: cli.CompleteFiles,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			switch f.Positions = args[0]; {
+			f.Positions = args[0]
+			switch {
 			case !strings.HasSuffix(f.Positions, "/"):
 				return cli.UsageError(cmd, fmt.Errorf(`POSITIONS is %q: it must name a folder, and end with "/"`, f.Positions))
 			case f.toStart == (len(args) == 2):

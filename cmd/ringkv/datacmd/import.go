@@ -364,8 +364,11 @@ func (a *app) printImported(f *importFlags, verb string, r client.ImportResult, 
 	unit := " keys"
 	if f.ifAbsent && !f.dryRun {
 		r.Existed = max(r.Existed-found.repeated, 0) // a key may have expired between two of its rows
-	} else if r.Written = max(r.Written-found.repeated, 0); found.uncounted {
-		unit = " rows"
+	} else {
+		r.Written = max(r.Written-found.repeated, 0)
+		if found.uncounted {
+			unit = " rows"
+		}
 	}
 	parts := []string{verb + " " + strconv.Itoa(r.Written) + unit}
 	if f.ifAbsent && !f.dryRun {

@@ -202,7 +202,8 @@ func (s *scene) backup(prefix string) *rollback.Source {
 func beforeEffects(source *rollback.Source, do func()) *rollback.Source {
 	passes := 0
 	return &rollback.Source{Items: func(yield func(client.Item, error) bool) {
-		if passes++; passes == 3 {
+		passes++
+		if passes == 3 {
 			do()
 		}
 		source.Items(yield)

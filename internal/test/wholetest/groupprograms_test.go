@@ -63,7 +63,7 @@ func (p *program) run(ctx context.Context, main func(*program)) {
 	defer p.c.Close()
 	if p.rng.Float64() < p.role.crashing {
 		crash := time.AfterFunc(between(p.rng, 0, p.role.lifetime), func() {
-			if !p.calm.Load() {
+			if !p.faultsEnded.Load() {
 				p.note("crashes")
 				p.add("groups: crashes of programs", 1)
 				p.Kill()
@@ -114,8 +114,8 @@ func (c lateConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// chance draws whether a fault happens. None does once the run is calm.
-func (p *program) chance(share float64) bool { return p.rng.Float64() < share && !p.calm.Load() }
+// chance draws whether a fault happens. None does once the faults have ended.
+func (p *program) chance(share float64) bool { return p.rng.Float64() < share && !p.faultsEnded.Load() }
 
 func (p *program) note(format string, args ...any) {
 	p.line("%s: "+format, append([]any{p.name}, args...)...)

@@ -155,7 +155,7 @@ type groupRun struct {
 	narrowToken string           // "" without TLS
 	rivals      []chan shopGroup // each gets the group of a rollback that begins, if it is waiting
 
-	calm            atomic.Bool  // programs suffer no more faults
+	faultsEnded     atomic.Bool  // programs suffer no more faults
 	releasedWorkers atomic.Int32 // those that run
 	copies          atomic.Int32
 	stirredUntil    atomic.Int64 // a time of the trace; see stirWorkers
@@ -251,7 +251,7 @@ func (r *groupRun) upgrade() {
 	r.suffer(between(r.rng, 10*time.Second, 20*time.Second))
 	stopRetention()
 	stopEarly := r.repeat("early worker", role{pause: 3 * time.Second}, func(p *program) { p.work(groupA) })
-	r.mend()
+	r.repairNodes()
 	if r.plan.adopts {
 		stop := r.repeat("journal adopt", role{pause: time.Second}, (*program).adoptJournals)
 		r.pass(2 * time.Second)
@@ -313,12 +313,12 @@ func (r *groupRun) suffer(d time.Duration) {
 			r.act()
 		}
 		r.pass(between(r.rng, 100*time.Millisecond, 5*time.Second))
-		r.mend()
+		r.repairNodes()
 	}
 }
 
-// mend ends the faults of the nodes.
-func (r *groupRun) mend() {
+// repairNodes ends the faults of the nodes.
+func (r *groupRun) repairNodes() {
 	r.mendNetwork()
 	r.mendDisks()
 	for _, n := range r.filter((*node).down) {
@@ -348,8 +348,8 @@ func (r *groupRun) wantOfSnapshots(what string, check func(*shopSnapshot) error)
 // recover ends all faults. Each group must catch up, or health must warn of it. After an operator's repairs all must catch up.
 func (r *groupRun) recover() {
 	r.event("all faults end")
-	r.calm.Store(true)
-	r.mend()
+	r.faultsEnded.Store(true)
+	r.repairNodes()
 	for _, g := range shopGroups {
 		r.wantOfSnapshots("the group "+string(g), func(s *shopSnapshot) error { return r.checkWarned(s, g) })
 	}
