@@ -123,7 +123,6 @@ const (
 
 	QueryEffects      = "effects"       // of a restore: a prefix of the effects of groups that have not declared theirs; repeatable
 	QueryIgnoreGroups = "ignore_groups" // of a restore: also write the effects and absent journals of consumer groups
-	QueryAllowRepeats = "allow_repeats" // only nodes of 0.9.0 take it
 )
 
 // Limits of version 1.

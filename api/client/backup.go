@@ -76,10 +76,6 @@ type ImportBackupOptions struct {
 	// IgnoreGroups also writes the effects of groups, and their absent journals, which they then handle from entry 1. Nodes of 0.9.0
 	// refuse it.
 	IgnoreGroups bool
-	// AllowRepeats has the effect of IgnoreGroups.
-	//
-	// Deprecated: Use IgnoreGroups.
-	AllowRepeats bool
 	// KeepTTL is as in RestoreOptions.
 	KeepTTL bool
 }
@@ -92,7 +88,7 @@ func (c *Client) ImportBackupWith(ctx context.Context, backup io.Reader, opts Im
 		return api.Restored{}, &Error{Op: "import backup", Err: fmt.Errorf("%w: prefix and into are empty: Restore restores everything", ErrInvalid)}
 	}
 	q := url.Values{api.QueryPrefix: {opts.Prefix}, api.QueryInto: {opts.Into}, api.QueryEffects: opts.Effects}
-	if opts.IgnoreGroups || opts.AllowRepeats {
+	if opts.IgnoreGroups {
 		q.Set(api.QueryIgnoreGroups, "true")
 	}
 	if opts.KeepTTL {
