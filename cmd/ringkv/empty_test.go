@@ -66,7 +66,7 @@ var emptyFlags = map[string]struct {
 	"index create": {args: "x --prefix=a/ --field=/n", refused: "prefix all-keys field json" + clientFlags + credentialFlags},
 	"index drop":   {args: "x", refused: clientFlags + credentialFlags},
 	"group":        {},
-	"group create": {args: "p/ --journals=j/", refused: "journals effects from yes node" + credentialFlags},
+	"group create": {args: "p/ --journals=j/", refused: "journals effects drop-effects from yes node" + credentialFlags},
 	"group skip":   {args: "p/ {1}", refused: "to yes node" + credentialFlags},
 	"group delete": {args: "p/", refused: "yes node" + credentialFlags},
 	"group list":   {refused: "json" + clientFlags + credentialFlags},

@@ -1,9 +1,12 @@
 package keycmd
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +27,8 @@ The first worker creates its group too, but not if positions or effects exist
 already. This command does, and keeps those positions.
 
 If the group exists, --from is ignored. The command then adds new --effects,
-finishes an interrupted creation, or adopts a group of 0.9.0.`
+finishes an interrupted creation, or adopts a group of 0.9.0. --drop-effects
+removes a wrong prefix. A worker that names that prefix adds it again.`
 
 // beginnings describes the values of --from.
 var beginnings = map[string]string{"first": "at entry 1", "oldest": "at the oldest entry that is left", "now": "after the last entry"}
@@ -32,9 +36,10 @@ var beginnings = map[string]string{"first": "at entry 1", "oldest": "at the olde
 func (a *app) groupCreateCommand() *cobra.Command {
 	var g client.Group
 	var from string
+	var dropped []string
 	cmd := a.groupChange(&cobra.Command{
 		Use:     "create POSITIONS --journals FOLDER --from WHERE",
-		Short:   "Create or adopt a consumer group, or add effects to it",
+		Short:   "Create or adopt a consumer group, or change its effects",
 		Long:    groupCreateLong,
 		Example: cli.Examples("ringkv group create points/at/ --journals ledger/ --effects points/sum/ --from now"),
 		Args:    cli.UsageArgs(cobra.ExactArgs(1)),
@@ -48,15 +53,16 @@ func (a *app) groupCreateCommand() *cobra.Command {
 		return nil
 	}, func(ctx context.Context, r *groupRun) error {
 		g.Positions, g.FromFirstLeft, g.FromNow = r.positions, from == "oldest", from == "now"
-		return r.create(ctx, g, from)
+		return r.create(ctx, g, from, dropped)
 	})
 	cmd.Flags().Var(singleFlag(&g.Journals, "FOLDER"), "journals", "the folder of the journals, such as ledger/")
 	cmd.Flags().StringArrayVar(&g.Effects, "effects", nil, "a prefix of the keys that the handler writes; repeatable")
+	cmd.Flags().StringArrayVar(&dropped, "drop-effects", nil, "a declared prefix that the handler has never written; repeatable")
 	cmd.Flags().Var(singleFlag(&from, "WHERE"), "from", "where a new group begins: first, oldest or now")
 	return cmd
 }
 
-func (r *groupRun) create(ctx context.Context, g client.Group, from string) error {
+func (r *groupRun) create(ctx context.Context, g client.Group, from string, dropped []string) error {
 	if _, err := firstOf(r.c.Journals(ctx, g)); err != nil { // it refuses wrong folders, so that the plan does not name them
 		return err
 	}
@@ -79,14 +85,49 @@ func (r *groupRun) create(ctx context.Context, g client.Group, from string) erro
 			plan += "  warning: that prefix has keys. If they are effects of these entries, the group repeats them\n"
 		}
 	}
+	for _, prefix := range dropped {
+		if r.stored == nil || !slices.Contains(r.stored.Effects, prefix) {
+			r.Note("the group has not declared the prefix %q", prefix)
+			continue
+		}
+		plan += fmt.Sprintf("  its effects no longer include %q, so rollbacks leave those keys as they are\n", prefix)
+	}
 	if g.Effects == nil && (r.stored == nil || r.stored.Effects == nil) {
 		plan += "  its effects are unknown until a worker or --effects names them\n"
 	}
 	if err := r.confirm(ctx, plan); err != nil {
 		return err
 	}
+	if err := r.dropEffects(ctx, dropped); err != nil { // first, because a dropped prefix may contain a new one
+		return err
+	}
 	if err := r.c.CreateGroup(ctx, g); err != nil {
 		return err
 	}
 	return r.Printf("the group %q is active\n", g.Positions)
+}
+
+// dropEffects removes prefixes from the definition. Without any, the effects are unknown: an empty list would let a rollback keep them.
+func (r *groupRun) dropEffects(ctx context.Context, prefixes []string) error {
+	if len(prefixes) == 0 {
+		return nil
+	}
+	item, err := r.c.Get(ctx, r.positions+keyformat.GroupJournals)
+	if err != nil {
+		return err
+	}
+	d, err := keyformat.ParseDefinition(item.ContentType, item.Value)
+	if err != nil || d.ID == "" || d.State != keyformat.Active {
+		return cmp.Or[error](err, conditionFailed{fmt.Errorf(`the group %q is not active: see "ringkv group list"`, r.positions)})
+	}
+	d.Effects = slices.DeleteFunc(d.Effects, func(path string) bool { return slices.Contains(prefixes, keyformat.FollowPath(r.positions, path)) })
+	if len(d.Effects) == 0 {
+		d.Effects = nil
+	}
+	value, err := json.Marshal(d)
+	if err != nil {
+		return err
+	}
+	_, err = r.c.Transact(ctx, client.NewTxn(client.Managed()).IfVersion(item.Key, item.Version).PutAs(item.Key, keyformat.TypeGroup, value))
+	return err
 }

@@ -32,15 +32,15 @@ func (p *Plan) checkEffects(ctx context.Context, groups []api.ConsumerGroup) err
 		return refuse("the effects of the group %q are unknown: name each prefix that its handler writes with --effects", p.Positions)
 	}
 	if p.overlapsEffects(p.Journals) {
-		return refuse("cannot roll back: the effects contain a journal: they overlap %q", p.Journals)
+		return entangled("contain a journal: they overlap %q", p.Journals)
 	}
 	for _, g := range groups {
 		switch {
 		case g.Positions == p.Positions:
 		case slices.ContainsFunc(g.Effects, p.overlapsEffects):
-			return refuse("cannot roll back: the effects overlap those of %q", g.Positions)
+			return entangled("overlap those of %q", g.Positions)
 		case p.overlapsEffects(g.Journals) || p.overlapsEffects(g.Positions):
-			return refuse("cannot roll back: the effects contain a journal or a position of %q", g.Positions)
+			return entangled("contain a journal or a position of %q", g.Positions)
 		}
 	}
 	for _, prefix := range p.Effects {
@@ -54,11 +54,17 @@ func (p *Plan) checkEffects(ctx context.Context, groups []api.ConsumerGroup) err
 	})
 }
 
+// entangled refuses effects that cannot go back alone.
+func entangled(how, prefix string) error {
+	const remedy = `If a group has declared too wide a prefix, correct it with "ringkv group create" and --drop-effects`
+	return refuse("cannot roll back: the effects "+how+". "+remedy, prefix)
+}
+
 // checkEffect takes an effect of the cluster or the source.
 func (p *Plan) checkEffect(it client.Item) error {
 	p.unused = slices.DeleteFunc(p.unused, func(prefix string) bool { return strings.HasPrefix(it.Key, prefix) })
 	if keyformat.IsProtected(it.ContentType) {
-		return refuse("cannot roll back: the effects contain a journal, or a key of a group: %q", it.Key)
+		return entangled("contain a journal, or a key of a group: %q", it.Key)
 	}
 	return nil
 }
