@@ -17,7 +17,9 @@ const (
 	newVersionsNote = "these keys include %d entries of journals, which have new versions: " +
 		"a reader whose position is such an entry N must continue after N.0. Consumer groups need nothing"
 	counterOmittedNote = "the prefix omits the counter of a journal: for the whole journal, give its key as the prefix, without the last \"/\""
-	notCopiedNote      = "left out %d keys of consumer groups, which are never copied: \"ringkv group rollback\" with --into creates one"
+	notCopiedNote      = "left out %d keys of consumer groups, which are never copied. From a backup, \"ringkv group rollback\" with --into " +
+		"creates such a group. After an import, run \"ringkv group create\" with --from first, and then \"ringkv group rollback\" with " +
+		"--to-start, before any worker starts"
 
 	expiredNote = "skipped %d keys that have expired since the restore point; %s restores them"
 
