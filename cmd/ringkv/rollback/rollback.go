@@ -18,6 +18,7 @@ package rollback
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -153,7 +154,8 @@ func (p *Plan) Run(ctx context.Context) (Count, error) {
 		return count, err
 	}
 	if count.Lost > p.Count.Lost || count.Uncounted && !p.Count.Uncounted {
-		grown := refuse("more entries are gone than the plan has counted, so nothing was changed: stop trims and deletes, and try again")
+		grown := refuse("more entries are gone than the plan has counted, so nothing was changed: stop trims and deletes, and try again. " +
+			"If entries keep expiring, choose a later point")
 		return count, cmp.Or(p.setState(ctx, p.State), grown)
 	}
 	if err := p.writePositions(ctx, positions); err != nil {
@@ -161,6 +163,9 @@ func (p *Plan) Run(ctx context.Context) (Count, error) {
 	}
 	if err := p.writeEffects(ctx); err != nil {
 		return count, err
+	}
+	if p.State == "" && p.lacksEnded { // its tally begins anew, so it cannot be compared with those of other sources
+		p.definition.ID = rand.Text()
 	}
 	return count, p.setState(ctx, keyformat.Active)
 }

@@ -360,6 +360,26 @@ func TestLackingGroupIsCreated(t *testing.T) {
 }
 
 // A lost partition can take any of the group's keys with it.
+// The tally of the new group passes that of the later source only by chance, and would hide the journals that were deleted since.
+func TestRecreatedGroupCountsNoLossesOfItsFirstLife(t *testing.T) {
+	inScene(t, func(s *scene) {
+		early, stop := s.begin()
+		s.append("{first}", "1")
+		s.settle(values{"{7}": "10", "{first}": "1"})
+		s.deleteJournal("{first}")
+		stop()
+		late := s.backup("")
+		s.transact(client.NewTxn(client.Managed()).Delete("at/group/journals").Delete("at/group/ended").Delete("at/{7}"))
+		s.rollBack(to(early), rollback.Count{Journals: 1})
+
+		s.work(add)
+		s.append("{second}", "1")
+		s.settle(values{"{7}": "10", "{second}": "1"})
+		s.deleteJournal("{second}")
+		s.refused(to(late), "cannot be counted")
+	})
+}
+
 func TestLostKeysAreRepaired(t *testing.T) {
 	inScene(t, func(s *scene) {
 		early, stop := s.begin()
