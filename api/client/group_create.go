@@ -11,6 +11,8 @@ import (
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
+const opCreateGroup = "create group"
+
 // The values of keyformat.Definition.From.
 const (
 	fromFirst  = "first"
@@ -30,11 +32,10 @@ const (
 // Errors: *Error; ErrInvalid, for example if the group consumes another folder; ErrConditionFailed if it is being rolled back or deleted;
 // ErrUpgradePending.
 func (c *Client) CreateGroup(ctx context.Context, g Group) (err error) {
-	const op = "create group"
-	ctx, o := c.observe(ctx, op, g.Positions)
+	ctx, o := c.observe(ctx, opCreateGroup, g.Positions)
 	defer o.end(&err)
 	if err := c.createGroup(ctx, &g); err != nil {
-		return failedAs(op, g.Positions, err)
+		return failedAs(opCreateGroup, g.Positions, err)
 	}
 	return nil
 }

@@ -67,7 +67,7 @@ func (s *groupStart) run(ctx context.Context, ttl time.Duration) error {
 
 // writeAll scans the journals once, and writes the positions in batches by partition.
 func (s *groupStart) writeAll(ctx context.Context) error {
-	b, err := s.c.newBulk(ctx, "create group")
+	b, err := s.c.newBulk(ctx, opCreateGroup)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (s *groupStart) writeAll(ctx context.Context) error {
 	}
 	locate := func(status JournalStatus) (int, int) { return b.locate(s.group.Positions+status.Name, nil) }
 	send := func(batch []JournalStatus) error {
-		return outlastScan(ctx, new(time.Now()), s.report, func(ctx context.Context) error { return s.write(ctx, b, batch) })
+		return outlastScan(ctx, new(time.Now()), s.report, func(ctx context.Context) error { return s.write(ctx, batch) })
 	}
 	return batches.Send(b.ring.Partitions(), locate, send, func(add func(JournalStatus) error) error {
 		advanced := time.Now()
@@ -127,7 +127,7 @@ func (s *groupStart) noteAppends(ctx context.Context, watch *Watcher) {
 }
 
 // write stores the positions of a batch. It leaves out a journal that has got a position, or was deleted, since it was read.
-func (s *groupStart) write(ctx context.Context, b *bulk, batch []JournalStatus) error {
+func (s *groupStart) write(ctx context.Context, batch []JournalStatus) error {
 	writes := make([]*Txn, len(batch))
 	var reads errgroup.Group
 	reads.SetLimit(defaultConcurrency)
@@ -149,7 +149,7 @@ func (s *groupStart) write(ctx context.Context, b *bulk, batch []JournalStatus) 
 		for _, write := range writes {
 			t.req.If, t.req.Then = append(t.req.If, write.req.If...), append(t.req.Then, write.req.Then...)
 		}
-		err := b.commit(ctx, t, nil)
+		_, err := s.c.transact(ctx, opCreateGroup, t) // not as bulk work, which would yield to the scan: the workers wait for it
 		refused, ok := errors.AsType[*TxnFailedError](err)
 		if !ok {
 			return err
