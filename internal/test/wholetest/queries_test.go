@@ -110,7 +110,8 @@ func TestQueryThatTimesOutNamesTheTransaction(t *testing.T) {
 }
 
 // Two callers queue for each of the hot keys of one partition, so some key is locked at all times. A query may wait for the transactions
-// that it meets, which takes a few fsyncs, but for no later one.
+// that hold a key, and for the one that is queued for it, but for no later one. That usually takes 6 fsyncs, and in one of 400 queries 13.
+// The node also ends its wait up to two ticks before the timeout, which are 10 fsyncs.
 func TestHotKeysStarveNoQuery(t *testing.T) {
 	const hotKeys = 6
 	shape := indexShape(3, 3, 4)
@@ -127,7 +128,7 @@ func TestHotKeysStarveNoQuery(t *testing.T) {
 		s.pass(300 * time.Millisecond)
 		before := commits.Load()
 		for i := range 12 {
-			if _, err := s.walk(s.within(patience), x.Name, api.IndexQuery{Timeout: 20 * shape.fsync}, s.nodes[i%3]); err != nil {
+			if _, err := s.walk(s.within(patience), x.Name, api.IndexQuery{Timeout: 30 * shape.fsync}, s.nodes[i%3]); err != nil {
 				s.fail("a query beside hot keys: %v", err)
 			}
 		}
