@@ -98,6 +98,9 @@ func (p *program) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return lateConn{conn, p}, nil
 }
 
+// tlsAlertBytes is the size of the record that closes a connection of TLS 1.3. Every request is longer.
+const tlsAlertBytes = 24
+
 type lateConn struct {
 	net.Conn
 	p *program
@@ -106,6 +109,7 @@ type lateConn struct {
 func (c lateConn) Write(b []byte) (int, error) {
 	p := c.p
 	switch {
+	case len(b) <= tlsAlertBytes: // net/http holds a mutex while it closes a connection, and virtual time stands still for its waiters
 	case p.isStirred() && p.stirsRequests.Load() && p.chance(0.4):
 		routine.Sleep(p.ctx, p.intoRollback())
 	case p.chance(p.role.delayed):
