@@ -311,18 +311,22 @@ func (p *program) settleChanged(s *shopSnapshot, g shopGroup, name string) {
 		p.succeeded("a delete of positions", err, client.ErrConditionFailed)
 		return
 	}
-	for len(values) > 0 && s.groups[g].done[values[len(values)-1]] == 0 {
-		values = values[:len(values)-1]
+	handled := len(values)
+	for handled > 0 && s.groups[g].done[values[handled-1]] == 0 {
+		handled--
 	}
 	p.judge.tell(func() {
-		for _, value := range values {
-			p.judge.accounts[g].skipped[value] = true
+		for i, value := range values {
+			// A rollback counts no losses in a journal that it stops as changed. The group reports them when it stops as trimmed.
+			if i < handled || !s.has(client.EntryKey(shopJournals+name, int64(i+1))) {
+				p.judge.accounts[g].skipped[value] = true
+			}
 		}
 	})
 	group := p.settings(g, "")
 	journal, err := p.c.JournalStatus(p.ctx, group, name)
 	if err == nil && journal.Problem != nil && journal.Problem.Kind == client.ProblemChanged {
-		err := p.c.Resume(p.ctx, group, journal, client.JournalPosition{Number: int64(len(values))})
+		err := p.c.Resume(p.ctx, group, journal, client.JournalPosition{Number: int64(handled)})
 		p.succeeded("a skip with --to", err, client.ErrConditionFailed)
 	}
 }
