@@ -191,9 +191,9 @@ class TestMany(unittest.TestCase):
 
         page = say(200, {"items": [{"key": key, "version": 3} for key in ("p1", "p2", "p3")]})
         results = [{"status": 204, "existed": True}, {"status": 412, "code": "condition_failed", "outcome": "aborted"}]
-        kv, node = self.client(page, say(200, {"results": [*results, {"status": 504, "code": "unknown_outcome"}]}), failed(4), failed(0))
+        kv, node = self.client(page, page, say(200, {"results": [*results, {"status": 504, "code": "unknown_outcome"}]}), failed(4), failed(0))
         self.assertEqual(kv.delete_prefix("p"), 2)
-        self.assertEqual([op["if_version"] for op in json.loads(node.requests[1][3])["ops"]], [3, 3, 3])
+        self.assertEqual([op["if_version"] for op in json.loads(node.requests[2][3])["ops"]], [3, 3, 3])
 
 
 class TestFailures(unittest.TestCase):
