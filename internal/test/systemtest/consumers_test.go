@@ -48,9 +48,9 @@ func TestGroupOfGoAndPythonWorkers(t *testing.T) {
 	g.check()
 }
 
-// TestWorkersOfTheReleaseShareAGroup is a deploy from the latest release, whose workers are built from its source. They begin,
-// and a new one joins.
-func TestWorkersOfTheReleaseShareAGroup(t *testing.T) {
+// TestNewWorkerAdoptsAGroupOfTheRelease is a deploy from the latest release, whose workers are built from its source. One of them is at
+// work when a new one joins. The old one must exit, and the new one must continue exactly where it was.
+func TestNewWorkerAdoptsAGroupOfTheRelease(t *testing.T) {
 	tier.Search(t)
 	old, current := workerCommands(t, fleet.SourceOf(t, release.Latest)), workerCommands(t, "../../..")
 	for _, languages := range [][2]string{{"go", "python"}, {"python", "go"}} {
@@ -58,17 +58,18 @@ func TestWorkersOfTheReleaseShareAGroup(t *testing.T) {
 			g := newMixedGroup(t, 1)
 			g.addWorker(languages[0], old[languages[0]]...)
 			g.grow(2 * appendsPerFault)()
+			g.Eventually("the old worker is at work", func() bool { return len(g.values("chain/")) > 1000 }) // over a tenth of all entries
+			grown := g.grow(groupJournals)
 			g.addWorker(languages[1], append(current[languages[1]], "15")...)
-			g.grow(groupJournals)()
-			for _, w := range g.workers {
-				grown := g.grow(appendsPerFault)
-				g.disturbWorker(w, syscall.SIGSTOP, 6*time.Second)
-				grown()
-			}
+			g.awaitExitWithError(g.workers[0])
+			grown()
+			grown = g.grow(appendsPerFault)
+			g.disturbWorker(g.workers[1], syscall.SIGSTOP, 6*time.Second)
+			grown()
 			g.check()
-			g.Eventually("health counts both workers, and has no warning", func() bool {
+			g.Eventually("health counts the new worker, and has no warning", func() bool {
 				h, err := g.c.Health(t.Context())
-				return err == nil && len(h.ConsumerGroups) == 1 && h.ConsumerGroups[0].Workers == 2 && !g.warns()
+				return err == nil && len(h.ConsumerGroups) == 1 && h.ConsumerGroups[0].Workers == 1 && !g.warns()
 			})
 		})
 	}
@@ -161,6 +162,14 @@ func (g *mixedGroup) kill(w *groupWorker) {
 	_ = w.cmd.Process.Kill()
 	if err := w.cmd.Wait(); w.cmd.ProcessState.Exited() {
 		g.T.Errorf("the %s worker has ended by itself: %v", w.language, err)
+	}
+	w.cmd = nil
+}
+
+func (g *mixedGroup) awaitExitWithError(w *groupWorker) {
+	defer time.AfterFunc(fleet.Patience, func() { w.signal(syscall.SIGKILL) }).Stop()
+	if err := w.cmd.Wait(); w.cmd.ProcessState.ExitCode() != 1 {
+		g.T.Errorf("the %s worker has ended with %v, want exit code 1", w.language, err)
 	}
 	w.cmd = nil
 }
