@@ -291,9 +291,10 @@ func (r *recipes) outbox() {
 	r.finish("outbox", order...)
 	r.eventually("the last entry is handled", func() bool {
 		position := r.values("shipping/{orders}")
-		return len(position) == 1 && strings.HasPrefix(position[0], fmt.Sprint(count, "."))
+		return len(position) == 1 && strings.HasPrefix(position[0], fmt.Sprint(count, "@"))
 	})
 	r.eventually("each order has one parcel", func() bool { return slices.Equal(r.values("parcels/"), slices.Repeat([]string{"1"}, count)) })
+	r.finish("outbox", "trim")
 	r.eventually("only the last entry is left", func() bool { return len(r.values("outbox/{orders}/")) == 1 })
 }
 
