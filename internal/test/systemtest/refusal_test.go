@@ -2,7 +2,6 @@ package systemtest
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"io"
 	"net/http"
@@ -198,7 +197,10 @@ func (b *slowBalancer) command(t *testing.T, p payer) *exec.Cmd {
 // holdFirstAttempt resets the keys, starts p, and kills it as soon as it has sent its transaction. It returns that transaction.
 func (b *slowBalancer) holdFirstAttempt(t *testing.T, p payer) heldRequest {
 	for item, err := range b.c.List(t.Context(), client.ListOptions{}) {
-		if err := cmp.Or(err, b.c.Delete(t.Context(), item.Key)); err != nil {
+		if err == nil {
+			_, err = b.c.Transact(t.Context(), client.NewTxn(client.Managed()).Delete(item.Key)) // it may be the counter of a journal
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
