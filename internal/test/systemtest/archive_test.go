@@ -271,11 +271,11 @@ func TestDisasterCommands(t *testing.T) {
 			t.Errorf("keys %q, want %q; %+v, %v", got, want, hat, err)
 		}
 	}
+	run(f, wrongKeys, 1)
 	run(f, wrongKeys, 2)
-	run(f, wrongKeys, 3)
 	has(c, "other=new shop/hat=red shop/new=since shop/till=0 shop/\xff=")
+	run(f, wrongKeys, 3)
 	run(f, wrongKeys, 4)
-	run(f, wrongKeys, 5)
 	const mended = "other=new shop/hat=red shop/new=since shop/till=100 shop/\xff="
 	has(c, mended)
 

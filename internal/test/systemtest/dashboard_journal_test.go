@@ -226,7 +226,7 @@ func (p *journalPage) reader() {
 	p.shows(3, 1, "Newer, Older, Oldest")
 	p.Click("2")
 	p.UntilText("This token lacks the permission to write")
-	if got := p.texts(".value .row .btn"); got != "Show in the journal" {
+	if got := p.texts(".value .row .btn"); got != "Show in the journal, Watch it" {
 		p.t.Errorf("the page offers %q", got)
 	}
 }
