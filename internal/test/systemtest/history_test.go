@@ -117,9 +117,9 @@ func TestHistoryAndUndo(t *testing.T) {
 		}
 		put("acct/1", "90")
 		a.AwaitMoment(c)
-		var out testlog.Log
+		var out, warnings testlog.Log
 		follower := manualShell(a, t.TempDir(), "exec "+follow)
-		follower.Stdout, follower.Stderr = &out, &out
+		follower.Stdout, follower.Stderr = &out, &warnings
 		if err := follower.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +131,13 @@ func TestHistoryAndUndo(t *testing.T) {
 		const page = `{"event":"reset"} {"event":"put","key":"acct/1","value":"90","version":12} {"event":"commit",…}
 			{"event":"delete","key":"acct/1"} {"event":"commit",…}`
 		if err := follower.Wait(); err != nil || !sameOutput(page, out.String()) {
-			t.Errorf("%s: %v\n%s", follow, err, &out)
+			t.Errorf("%s: %v\n%s%s", follow, err, &out, &warnings)
+		}
+		// On a busy machine a snapshot is slow. The nodes then pause, and the follower rightly warns.
+		for line := range strings.Lines(warnings.String()) {
+			if !strings.Contains(line, "warning: no new restore point for") {
+				t.Errorf("%s: %s", follow, line)
+			}
 		}
 	}
 }
