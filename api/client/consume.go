@@ -81,6 +81,7 @@ type worker struct {
 	others            map[string]workerFigures // by their IDs
 	requested, during scanRequest              // of the next scan, and of the one that runs
 	scanned           api.Version              // of the last definition that was active; its journals are found by a scan
+	renewed           time.Time                // when the cluster last took the worker's key
 	waitsSince        time.Time                // for the group to be active again; zero while it is
 
 	reporting sync.Mutex          // guards reported, and orders the calls of OnProblem

@@ -35,7 +35,7 @@ var phases = []api.GroupPhase{api.GroupCurrent, api.GroupCatchingUp, api.GroupSc
 func (w *worker) phase() (string, api.GroupPhase) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.view == "" || w.journalsWatch.Load() == nil || w.requested.takeover || w.during.takeover {
+	if w.view == "" || w.hasLapsed() || w.journalsWatch.Load() == nil || w.requested.takeover || w.during.takeover {
 		return w.view, api.GroupScanning
 	}
 	return w.view, w.queue.phase()

@@ -111,6 +111,15 @@ func (q *journalQueue) retain(owns func(name string) bool) {
 	}
 }
 
+// trackAnew makes the takeover that was just requested include the journals that are due already.
+func (q *journalQueue) trackAnew() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, j := range q.journals {
+		j.lag.tracked = time.Now()
+	}
+}
+
 // someStopped returns up to n journals and folders that need an operator. The order of a map makes the choice random.
 func (q *journalQueue) someStopped(n int) (names []string) {
 	q.mu.Lock()

@@ -79,7 +79,27 @@ func (w *worker) announce(ctx context.Context) error {
 		mediaType := api.TypeJSON + keyformat.HolderParameter + w.members.self
 		_, err = w.c.put(ctx, w.c.putCall(w.memberKey(), value, TTL(w.memberTTL()), ContentType(mediaType)))
 	}
+	if err == nil {
+		w.noteRenewal()
+	}
 	return err
+}
+
+// hasLapsed reports whether this worker's key has expired. The caller holds w.mu.
+func (w *worker) hasLapsed() bool {
+	return !w.renewed.IsZero() && time.Since(w.renewed) >= w.memberTTL()
+}
+
+// noteRenewal makes a worker whose key had expired take its journals over anew. Its watch shows the entries of the outage as if they
+// were new, so its lag would end a warning too early.
+func (w *worker) noteRenewal() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.hasLapsed() {
+		w.requestScanLocked(true)
+		w.queue.trackAnew()
+	}
+	w.renewed = time.Now()
 }
 
 // stayMember renews this worker's key until that fails. It lets the key expire while a watch has no stream, as when a partition is

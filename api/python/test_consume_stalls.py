@@ -83,6 +83,39 @@ class TestStalls(CommandTest):
             self.assertEqual(self.values("seen/"), {"{1}": "a"})
             self.assertEqual(self.kv.count("at/live/workers/"), 0, "the worker sees no appends, but keeps its journals")
 
+    def test_worker_that_returns_reports_no_exact_lag_until_it_has_caught_up(self):
+        called, may_return = threading.Event(), threading.Event()
+
+        def handle(tx, entry):
+            called.set()
+            may_return.wait(PATIENCE)
+            record(tx, entry)
+
+        def refuse(*_):
+            time.sleep(0.1)
+            raise ringkv.UnavailableError("too many watches")
+
+        def has_key():
+            return self.kv.count("at/live/workers/") == 1
+
+        self.define()
+        self.start(handle, takeover=3)
+        self.addCleanup(may_return.set)
+        eventually("the worker has joined", has_key)
+        [worker] = self.kv._workers
+        eventually("it has scanned", lambda: worker._is_watching() and worker._phase()[1] == ringkv._CURRENT)
+        with mock.patch.object(worker, "_send_report") as send:
+            with mock.patch.object(ringkv.Watch, "_connect", refuse):
+                worker._watches["j/"]._stream.close()
+                eventually("its key has expired", lambda: not has_key())
+                self.append("{1}", "a")
+                send.reset_mock()
+            eventually("it is back", lambda: called.is_set() and has_key() and send.call_count >= 4)
+            self.assertNotIn(ringkv._CURRENT, [call.args[0]["phase"] for call in send.call_args_list])
+            may_return.set()
+            eventually("its lag is exact again", lambda: send.call_args.args[0]["phase"] == ringkv._CURRENT)
+        self.await_seen({"{1}": "a"})
+
     def test_worker_with_another_folder_is_refused(self):
         self.kv.txn().append("j/{7}", "a").append("k/{7}", "b").commit()
         self.start()

@@ -35,9 +35,17 @@ func monitoredScript(t *testing.T, play func(*monitoredGroup)) {
 // startWorker returns a function that stops the worker as SIGTERM does, and one that kills it: its key then stays.
 func (g *monitoredGroup) startWorker() (stop, kill func()) {
 	c := g.newClient(g.desk, client.Config{Nodes: []string{g.nodes[0].http()}})
+	stop = g.work(c)
+	return stop, func() {
+		_ = c.Close()
+		stop()
+	}
+}
+
+func (g *monitoredGroup) work(c *client.Client) (stop func()) {
 	group := client.Group{Journals: "j/", Positions: "at/", Effects: []string{}, MaxLag: groupMaxLag}
 	group.OnProblem = func(client.JournalProblem) {}
-	stop = routine.Start(g.t.Context(), func(ctx context.Context) {
+	return routine.Start(g.t.Context(), func(ctx context.Context) {
 		err := c.WithPrefix("shop/").Consume(ctx, group, func(ctx context.Context, _ *client.Tx, e client.GroupEntry) error {
 			for routine.Sleep(ctx, g.takes) && g.hangs.Load() && e.Name == "{0}" {
 				routine.Sleep(ctx, time.Second)
@@ -48,10 +56,6 @@ func (g *monitoredGroup) startWorker() (stop, kill func()) {
 			g.fail("Consume returned %v", err)
 		}
 	})
-	return stop, func() {
-		_ = c.Close()
-		stop()
-	}
 }
 
 func (g *monitoredGroup) appendTo(journals int) {
@@ -196,5 +200,22 @@ func TestSteadyBacklogRaisesNoWarning(t *testing.T) {
 			g.appendTo(1)
 		}
 		g.wantFor(2*time.Minute, func(int) { g.appendTo(1) })
+	})
+}
+
+// The worker's watch continues after the outage, and shows entries that have waited for a minute as if they were new.
+func TestReturnOfAWorkerHidesNoWarning(t *testing.T) {
+	monitoredScript(t, func(g *monitoredGroup) {
+		c := g.newClient(g.net.Host(clientIP(groupHost)), client.Config{Nodes: []string{g.nodes[0].http()}})
+		defer g.work(c)()
+		g.wantFor(10*time.Second, idle)
+		g.cutOff(clientIP(groupHost))
+		g.hangs.Store(true)
+		g.appendTo(20)
+		g.pass(time.Minute)
+		g.mendNetwork()
+		g.wantFor(time.Minute, idle, "group_behind")
+		g.hangs.Store(false)
+		g.wantWithin(20*time.Second, idle)
 	})
 }

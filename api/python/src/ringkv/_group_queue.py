@@ -275,6 +275,12 @@ class _DueJournals:
                 if journal.lost and journal.phase != _CURRENT:
                     self._forget(journal)
 
+    def track_anew(self) -> None:
+        """Makes the takeover that was just requested include the journals that are due already."""
+        with self._changed:
+            for journal in self._journals.values():
+                journal.tracked = time.monotonic()
+
     def phase(self) -> str:
         with self._changed:
             return next((phase for phase in (_SCANNING, _CATCHING_UP) if self._in_phase[phase]), _CURRENT)

@@ -113,6 +113,7 @@ class _Worker:
         self._others: Optional[Dict[str, Dict[str, Any]]] = None  # their figures; None until they are known; it is replaced, never changed
         self._view = ""  # names the members; workers agree on it if they divide the journals alike
         self._requested, self._during = _ScanRequest(), _ScanRequest()  # of the next scan, and of the one that runs
+        self._expires = math.inf  # when the worker's key expires, unless it is renewed
 
     def run(self, stop: threading.Event) -> None:
         """Joins the group, starts the threads, and stays a member until it must stop."""
@@ -126,6 +127,7 @@ class _Worker:
             headers = {"Content-Type": "application/json" + _HOLDER + self._id}  # so it never waits for admission
             request = _Request(self.op, "PUT", f"{key}?ttl={_ttl(ttl)}", figures, headers, write=True)  # a second copy is harmless
             self.client._send(request, timeout)
+            self._note_renewal()
 
         self.client._workers.add(self)
         joined = False
@@ -263,6 +265,14 @@ class _Worker:
                 with contextlib.suppress(*_PASSING):
                     announce()
 
+    def _note_renewal(self) -> None:
+        """A worker whose key had expired takes its journals over anew: its watch shows the entries of the outage as if they were new."""
+        with self._state:
+            if time.monotonic() >= self._expires:
+                self.request_scan(True)
+                self.due.track_anew()
+            self._expires = time.monotonic() + self._ttl
+
     def _is_watching(self) -> bool:
         return sum(watch._stream is not None for watch in list(self._watches.values())) == 2
 
@@ -340,7 +350,8 @@ class _Worker:
     def _phase(self) -> Tuple[str, str]:
         """The worker's view and phase. Unlike _figures, it does not walk the queue."""
         with self._state:
-            scanning = not self._view or self.journals not in self._watches or self._requested.takeover or self._during.takeover
+            absent = not self._view or self.journals not in self._watches or time.monotonic() >= self._expires
+            scanning = absent or self._requested.takeover or self._during.takeover
             return self._view, _SCANNING if scanning else self.due.phase()
 
     def _figures(self) -> Dict[str, Any]:
