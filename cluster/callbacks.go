@@ -113,7 +113,7 @@ func (o outbox) Send(to ring.NodeID, group ring.PartitionID, m *raftpb.Message) 
 func (o outbox) Flush() { o.n.peers.Flush() }
 
 func (o outbox) SendSnapshot(s worker.OutgoingSnapshot) {
-	o.n.snapshots.Send(s, func(to replica.ID, ok bool) {
-		o.n.executor.Do(func(w *worker.Worker) { w.SnapshotSent(s.Group, to, ok) })
+	o.n.snapshots.Send(s, func(ok bool) {
+		o.n.executor.Do(func(w *worker.Worker) { w.SnapshotSent(s, ok) })
 	})
 }

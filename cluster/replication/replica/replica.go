@@ -334,7 +334,7 @@ func (r *Replica) NodeDisconnected(node ring.NodeID) {
 	})
 }
 
-// SnapshotSent reports the end of a snapshot's transfer. The owner must call it once for every MsgSnap.
+// SnapshotSent reports the end of a snapshot's transfer. The owner must call it once for the last MsgSnap to a member.
 func (r *Replica) SnapshotSent(to ID, ok bool) {
 	status := raft.SnapshotFinish
 	if !ok {

@@ -17,7 +17,7 @@ import (
 )
 
 // Send has the receiver of s.Message fetch a replica's state, in the background. It calls sent when that has ended.
-func (t *Service) Send(s worker.OutgoingSnapshot, sent func(to replica.ID, ok bool)) {
+func (t *Service) Send(s worker.OutgoingSnapshot, sent func(ok bool)) {
 	to := replica.ID(s.Message.GetTo())
 	t.cfg.Go(func() {
 		t.sendJob.begin()
@@ -28,7 +28,7 @@ func (t *Service) Send(s worker.OutgoingSnapshot, sent func(to replica.ID, ok bo
 		if err != nil && t.cfg.Context.Err() == nil {
 			t.logFailure(s.Group, to.Node(), err)
 		}
-		sent(to, err == nil)
+		sent(err == nil)
 	})
 }
 

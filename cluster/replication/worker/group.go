@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/ringkv/ringkv/cluster/replication/replica"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
@@ -46,6 +48,8 @@ type group struct {
 	leaderLost leaderLost
 	oustAt     int          // tick at which this replica campaigns against its sick leader; 0: the leader is well
 	published  ReplicaState // as reported to Config.States
+
+	sending map[replica.ID]*raftpb.Message // the last snapshot to each member, until its transfer ends
 
 	// received is the file of a MsgSnap that raft has not accepted yet. If raft accepts it, the file passes to install. Otherwise it is
 	// removed.

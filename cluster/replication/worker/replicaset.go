@@ -104,6 +104,7 @@ func (s *replicaSet) start(
 	g := &group{
 		id: id, rep: rep, part: part, host: s.host, clock: Clock{m.Clock, s.now},
 		durable: part.Meta().Applied, // the caller has synced the engine
+		sending: make(map[replica.ID]*raftpb.Message),
 	}
 	s.groups[id] = g
 	g.noteBacklog()

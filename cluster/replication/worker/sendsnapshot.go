@@ -31,12 +31,19 @@ func (g *group) sendSnapshot(m *raftpb.Message) {
 		g.lead.retained[to] = meta.Applied
 		delete(g.lead.copies, to.Node()) // the next copy has a budget of its own
 	}
+	g.sending[to] = m
 	g.host.cfg.Outbox.SendSnapshot(OutgoingSnapshot{Group: g.id, Message: m, View: g.host.cfg.Engine.View()})
 }
 
-// SnapshotSent reports the end of a transfer.
-func (w *Worker) SnapshotSent(p ring.PartitionID, to replica.ID, ok bool) {
-	if g := w.replicas.groups[p]; g != nil && g.install == nil {
+// SnapshotSent reports the end of a transfer. Only the last one to a member counts. A late acknowledgment can make raft send a second
+// snapshot, which cancels the first. Raft would take that failure for the second one's, and send a third, and so on for ever.
+func (w *Worker) SnapshotSent(s OutgoingSnapshot, ok bool) {
+	g, to := w.replicas.groups[s.Group], replica.ID(s.Message.GetTo())
+	if g == nil || g.sending[to] != s.Message {
+		return
+	}
+	delete(g.sending, to)
+	if g.install == nil {
 		g.rep.SnapshotSent(to, ok)
 		g.schedule()
 	}

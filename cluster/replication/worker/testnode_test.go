@@ -58,8 +58,9 @@ type testNode struct {
 	checker *stateChecker
 	now     time.Duration
 
-	queued []*raftpb.Message
-	sent   []*raftpb.Message
+	queued  []*raftpb.Message
+	sent    []*raftpb.Message
+	offered []worker.OutgoingSnapshot
 
 	wrapEngine func(engine.Engine) engine.Engine // optional wrapper around engine
 	onInDoubt  func(ring.PartitionID, command.InDoubtTxn)
@@ -194,6 +195,7 @@ func (m *testNode) Flush() {
 
 func (m *testNode) SendSnapshot(s worker.OutgoingSnapshot) {
 	m.checker.checkMessage(s.Group, s.Message)
+	m.offered = append(m.offered, s)
 	s.View.Close()
 }
 

@@ -131,7 +131,7 @@ func (o *outbox) SendSnapshot(s worker.OutgoingSnapshot) {
 	target := replica.ID(s.Message.GetTo())
 	report := func(ok bool) {
 		if from.pid == pid && from.worker != nil {
-			from.enqueue(func(wk *worker.Worker) { wk.SnapshotSent(s.Group, target, ok) })
+			from.enqueue(func(wk *worker.Worker) { wk.SnapshotSent(s, ok) })
 		}
 	}
 	if err != nil {
