@@ -107,7 +107,7 @@ func TestCodesKeepTheirMeaning(t *testing.T) {
 		"suspended": 503,
 		"protected": 409, "not_a_journal": 409, "restore_incomplete": 409,
 		"wrong_cluster": 421, "not_json": 409, "replaces_array": 409, "unsupported_media_type": 415,
-		"index_not_found": 404, "index_exists": 409, "index_building": 503,
+		"index_not_found": 404, "index_exists": 409, "index_building": 503, "misfits": 409,
 	}
 	for code, status := range released {
 		if code.Sentinel() == nil || code.Status() != status {

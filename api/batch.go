@@ -43,7 +43,7 @@ func DecodeBatch(body []byte, maxValueBytes int64) (*Batch, error) {
 		if name == "ops" {
 			b.Ops, err = appendItems(&d, nil, d.batchOp)
 		} else {
-			b.Timeout, err = d.duration(MinTimeout, MaxTimeout, "must be a duration from 1ms to 60s, such as 500ms or 2s")
+			b.Timeout, err = d.timeout()
 		}
 		return err
 	}, func(seen strictjson.Members) error {

@@ -68,6 +68,7 @@ const (
 	CodeIndexNotFound Code = "index_not_found"
 	CodeIndexExists   Code = "index_exists"
 	CodeIndexBuilding Code = "index_building"
+	CodeMisfits       Code = "misfits"
 
 	CodeCursorTooOld    Code = "cursor_too_old"
 	CodeTooManyRequests Code = "too_many_requests"
@@ -126,6 +127,7 @@ var codeTable = [...]codeInfo{
 	{CodeIndexNotFound, http.StatusNotFound, "Index not found", false, Aborted, ErrIndexNotFound},
 	{CodeIndexExists, http.StatusConflict, "Index exists", false, Aborted, ErrIndexExists},
 	{CodeIndexBuilding, http.StatusServiceUnavailable, "Index being built", true, Aborted, ErrIndexBuilding},
+	{CodeMisfits, http.StatusConflict, "Misfits might match", false, Aborted, ErrMisfits},
 	{CodeCursorTooOld, http.StatusGone, "Cursor too old", false, Aborted, ErrCursorTooOld},
 	{CodeTooManyRequests, http.StatusTooManyRequests, "Too many requests", true, Aborted, ErrTooManyRequests},
 	{CodeNotFound, http.StatusNotFound, "Key not found", false, Aborted, ErrNotFound},

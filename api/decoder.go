@@ -100,6 +100,10 @@ func (d *decoder) duration(low, high time.Duration, detail string) (time.Duratio
 	return t, nil
 }
 
+func (d *decoder) timeout() (time.Duration, error) {
+	return d.duration(MinTimeout, MaxTimeout, "must be a duration from 1ms to 60s, such as 500ms or 2s")
+}
+
 func (d *decoder) ttl() (time.Duration, error) {
 	return d.duration(MinTTL, MaxTTL, "must be a duration from 1ms to 87600h, such as 30s or 1h30m")
 }

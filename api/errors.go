@@ -95,6 +95,8 @@ var (
 	ErrIndexExists = errors.New("an index with this name has another definition")
 	// ErrIndexBuilding is returned for a query while the leader of a partition lacks the index. It is safe to retry.
 	ErrIndexBuilding = errors.New("the index is being built")
+	// ErrMisfits is returned with MisfitsFail if a record might match a request, but has a field that does not fit its type.
+	ErrMisfits = errors.New("misfits might match")
 	// ErrTooLarge is returned if a part of the request exceeds its limit, such as a key, a value or a header.
 	ErrTooLarge = errors.New("too large")
 	// ErrCursorTooOld is returned for a watch if the changes since its cursor are no longer available. Read the keys

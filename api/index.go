@@ -41,10 +41,13 @@ func (x Index) CheckPrefix() error {
 	return nil
 }
 
-// IndexField is a field by which an index orders its records.
+// IndexField is a field by which an index orders its records, or one that a total uses.
 type IndexField struct {
 	Field string `json:"field"`          // a JSON Pointer, such as "/created"
-	Type  string `json:"type,omitempty"` // "text", "number", "time" or "boolean"; "" means "text"
+	Type  string `json:"type,omitempty"` // "text", "number", "decimal", "time" or "boolean"; in an index, "" means "text"
+	// Optional allows a new index even if its records lack this field. Without it, a field that none of at least 20 sampled records has is
+	// refused as misspelled. It is no part of the definition, so no response has it.
+	Optional bool `json:"optional,omitempty"`
 }
 
 // IndexStatus is an index with its state.
@@ -120,8 +123,10 @@ func (s *IndexStatus) UnmarshalJSON(b []byte) error {
 
 var (
 	indexMembers      = [...]string{"name", "prefix", "prefix_b64", "all_keys", "fields"}
-	indexFieldMembers = [...]string{"field", "type"}
-	indexQueryMembers = [...]string{"equal", "start", "end", "misfits", "reverse", "limit", "keys_only", "cursor", "timeout"}
+	indexFieldMembers = [...]string{"field", "type", "optional"}
+	indexQueryMembers = [...]string{
+		"equal", "start", "end", "misfits", "where", "on_misfits", "reverse", "limit", "keys_only", "cursor", "timeout",
+	}
 )
 
 // DecodeIndex decodes the body of PUT /v1/indexes/NAME as strictly as DecodeTxn. The body may leave the name out. It does not check the
@@ -147,14 +152,12 @@ func (d *decoder) indexMember(name string, x *Index) (err error) {
 	case "name":
 		x.Name, err = d.wholeText()
 	case "prefix", "prefix_b64":
-		var prefix []byte
-		prefix, err = d.binary(MaxKeyBytes)
-		x.Prefix = string(prefix)
+		x.Prefix, err = d.keyText()
 	case "all_keys":
 		x.AllKeys, err = d.Bool()
 	case "fields":
 		err = d.Array(func(int) error {
-			f, err := d.indexField()
+			f, err := d.indexField(indexFieldMembers[:])
 			x.Fields = append(x.Fields, f)
 			return err
 		})
@@ -162,12 +165,16 @@ func (d *decoder) indexMember(name string, x *Index) (err error) {
 	return err
 }
 
-func (d *decoder) indexField() (f IndexField, err error) {
-	seen, err := d.Object(indexFieldMembers[:], func(name string) (err error) {
-		if name == "field" {
+// indexField parses a field that may have some of indexFieldMembers.
+func (d *decoder) indexField(members []string) (f IndexField, err error) {
+	seen, err := d.Object(members, func(name string) (err error) {
+		switch name {
+		case "field":
 			f.Field, err = d.wholeText()
-		} else {
+		case "type":
 			f.Type, err = d.wholeText()
+		case "optional":
+			f.Optional, err = d.Bool()
 		}
 		return err
 	})
@@ -194,12 +201,15 @@ type IndexQuery struct {
 	End   json.RawMessage `json:"end,omitempty"`
 	// Misfits selects only the misfits, in the order of their keys. It excludes Equal, Start and End.
 	Misfits bool `json:"misfits,omitempty"`
+	// Where filters the selected records.
+	Where     []Filter  `json:"where,omitempty"`
+	OnMisfits OnMisfits `json:"on_misfits,omitempty"`
 
 	Reverse  bool `json:"reverse,omitempty"`
 	KeysOnly bool `json:"keys_only,omitempty"`
 	// Limit is the maximum number of items, up to MaxListLimit. 0 means DefaultListLimit.
 	Limit int `json:"limit,omitempty"`
-	// Cursor is the NextCursor of the previous page. It keeps the other members except Limit and Timeout. They need not be repeated.
+	// Cursor is the NextCursor of the previous page. It needs the same Where again. It keeps Equal, Start, End, Misfits, Reverse and KeysOnly.
 	Cursor string `json:"cursor,omitempty"`
 	// Timeout is from MinTimeout to MaxTimeout. 0 means the node's default. In JSON it is a duration such as "2s".
 	Timeout time.Duration `json:"-"`
@@ -232,20 +242,17 @@ const maxEqual = 64
 func (d *decoder) queryMember(name string, q *IndexQuery) (err error) {
 	switch name {
 	case "equal":
-		err = d.Array(func(i int) error {
-			if i >= maxEqual {
-				return d.ErrorAt("is one value too many: an index has at most 4 fields")
-			}
-			value, err := d.operand()
-			q.Equal = append(q.Equal, value)
-			return err
-		})
+		q.Equal, err = d.equal()
 	case "start":
 		q.Start, err = d.operand()
 	case "end":
 		q.End, err = d.operand()
 	case "misfits":
 		q.Misfits, err = d.Bool()
+	case "where":
+		q.Where, err = d.where()
+	case "on_misfits":
+		q.OnMisfits, err = d.onMisfits()
 	case "reverse":
 		q.Reverse, err = d.Bool()
 	case "keys_only":
@@ -255,9 +262,13 @@ func (d *decoder) queryMember(name string, q *IndexQuery) (err error) {
 	case "cursor":
 		q.Cursor, err = d.wholeText()
 	case "timeout":
-		q.Timeout, err = d.duration(MinTimeout, MaxTimeout, "must be a duration from 1ms to 60s, such as 500ms or 2s")
+		q.Timeout, err = d.timeout()
 	}
 	return err
+}
+
+func (d *decoder) equal() ([]json.RawMessage, error) {
+	return d.operands(maxEqual, "an index has at most 4 fields")
 }
 
 // operand parses a value of any type, with which a field is compared.
@@ -273,6 +284,8 @@ func (d *decoder) operand() (json.RawMessage, error) {
 type QueryPage struct {
 	Items      []Item `json:"items"` // in the order of the index
 	NextCursor string `json:"next_cursor,omitempty"`
+	// Misfits are the misfits that might match, and that no earlier page has reported. The items lack them.
+	Misfits Misfits `json:"misfits,omitzero"`
 
 	// Prefix is that of the index. PrefixB64 stands in its place if that is not valid UTF-8.
 	Prefix    string `json:"prefix,omitempty"`

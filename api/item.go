@@ -103,12 +103,16 @@ type ListPage struct {
 	// PrefixesB64 are those that are not valid UTF-8, in base64.
 	Prefixes    []string `json:"prefixes,omitempty"`
 	PrefixesB64 []string `json:"prefixes_b64,omitempty"`
+	// Misfits are the misfits of this page's range that might match the filter. The items lack them.
+	Misfits Misfits `json:"misfits,omitzero"`
 }
 
 // StreamEnd is the last line of a streamed listing. A stream without it is incomplete.
 type StreamEnd struct {
 	End   bool `json:"end"` // always true
 	Count int  `json:"count"`
+	// Misfits are the misfits that might match the filter. The stream lacks them.
+	Misfits Misfits `json:"misfits,omitzero"`
 }
 
 // StreamLine is a line of a streamed listing: an item, or the end.
@@ -121,14 +125,15 @@ type StreamLine struct {
 func (l *StreamLine) UnmarshalJSON(b []byte) error {
 	var w struct {
 		wireItem
-		End   bool `json:"end"`
-		Count int  `json:"count"`
+		End     bool    `json:"end"`
+		Count   int     `json:"count"`
+		Misfits Misfits `json:"misfits"`
 	}
 	if err := json.Unmarshal(b, &w); err != nil {
 		return err
 	}
 	if w.End {
-		*l = StreamLine{End: &StreamEnd{End: true, Count: w.Count}}
+		*l = StreamLine{End: &StreamEnd{End: true, Count: w.Count, Misfits: w.Misfits}}
 		return nil
 	}
 	item, err := w.item()

@@ -13,7 +13,7 @@ const problemTypeBase = "https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS
 
 // Problem is the body of every error response: RFC 9457 problem details with additional members. As an error, it
 // matches the sentinel of its code. Where it has the data, it also matches *ConditionError, *TxnFailedError,
-// *TxnError, *LockHeldError, *KeyReusedError, *LimitError, *QuotaError, *IncompleteError or *InvalidError.
+// *TxnError, *LockHeldError, *KeyReusedError, *LimitError, *QuotaError, *IncompleteError, *MisfitsError or *InvalidError.
 type Problem struct {
 	Type      string  `json:"type"`
 	Title     string  `json:"title"`
@@ -36,6 +36,8 @@ type Problem struct {
 	Holder *LockHolder `json:"holder,omitempty"` // of the lock
 
 	Restored *Restored `json:"restored,omitempty"` // what an incomplete restore has done
+
+	Misfits Misfits `json:"misfits,omitzero"` // that might match the request
 
 	EarlierStatus int `json:"earlier_status,omitempty"` // of the request that has used the idempotency key, if it is known
 }
@@ -88,6 +90,8 @@ func (p *Problem) fill(err error) {
 		p.Limit, p.Unit = e.Limit, e.What
 	} else if e, ok := errors.AsType[*IncompleteError](err); ok {
 		p.Restored = &e.Restored
+	} else if e, ok := errors.AsType[*MisfitsError](err); ok {
+		p.Misfits = e.Misfits
 	} else if e, ok := errors.AsType[*InvalidError](err); ok {
 		p.Where, p.Detail = e.Where, e.Error()
 	}
@@ -139,6 +143,8 @@ func (p *Problem) cause() error {
 		return &QuotaError{What: p.Unit, Limit: p.Limit}
 	case p.Code == CodeRestoreIncomplete && p.Restored != nil:
 		return &IncompleteError{Restored: *p.Restored, Detail: p.Detail}
+	case p.Code == CodeMisfits && p.Misfits.Count > 0:
+		return &MisfitsError{p.Misfits}
 	case p.Code == CodeInvalid && p.Where != "":
 		return &InvalidError{Where: p.Where, Detail: p.predicate()}
 	default:

@@ -25,7 +25,7 @@ import (
 
 // depotIndex returns an index that orders the keys below a prefix by their depots.
 func depotIndex(name, prefix string) fieldindex.Definition {
-	return fieldindex.Definition{Name: name, Prefix: []byte(prefix), Fields: []fieldindex.Field{fieldindex.ParseField("/depot")}}
+	return fieldindex.Definition{Name: name, Prefix: []byte(prefix), Fields: []fieldindex.Field{{Pointer: "/depot", Type: fieldindex.Text}}}
 }
 
 // newDepotCluster returns a cluster with these indexes.
@@ -199,7 +199,7 @@ func TestBackupOfTheLongestDefinitions(t *testing.T) {
 		c := newDepotCluster(t, 1)
 		for _, letter := range []string{"a", "b"} {
 			var longest []fieldindex.Definition
-			field := fieldindex.ParseField("/" + strings.Repeat("<", 255) + ":boolean")
+			field := fieldindex.Field{Pointer: "/" + strings.Repeat("<", 255), Type: fieldindex.Boolean}
 			for i := range fieldindex.MaxIndexes {
 				longest = append(longest, fieldindex.Definition{
 					Name:   fmt.Sprintf("%s%0*d", letter, fieldindex.MaxNameBytes-1, i),

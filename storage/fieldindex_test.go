@@ -28,7 +28,9 @@ import (
 func newFieldIndex(t tb, id fieldindex.ID, prefix string, fields ...string) *fieldindex.Index {
 	d := fieldindex.Definition{Name: fmt.Sprint("x", id), Prefix: []byte(prefix)}
 	for _, f := range fields {
-		d.Fields = append(d.Fields, fieldindex.ParseField(f))
+		field, err := fieldindex.ParseField(f, fieldindex.Text)
+		check(t, err)
+		d.Fields = append(d.Fields, field)
 	}
 	x, err := fieldindex.New(id, d)
 	check(t, err)

@@ -20,7 +20,7 @@ func (f *fakeStore) ListIndexes(ctx context.Context) ([]fieldindex.Status, error
 }
 
 func (f *fakeStore) FindIndex(_ context.Context, name string, _ fieldindex.ID) (*fieldindex.Index, error) {
-	return fieldindex.New(1, fieldindex.Definition{Name: name, Prefix: []byte("a/"), Fields: []fieldindex.Field{fieldindex.ParseField("/n")}})
+	return fieldindex.New(1, fieldindex.Definition{Name: name, Prefix: []byte("a/"), Fields: []fieldindex.Field{{Pointer: "/n", Type: fieldindex.Text}}})
 }
 
 func (f *fakeStore) QueryIndex(ctx context.Context, _ *fieldindex.Index, _ listing.List) (listing.Page, error) {

@@ -4627,6 +4627,7 @@ components:
             - index_not_found
             - index_exists
             - index_building
+            - misfits
             - cursor_too_old
             - too_many_requests
             - protected

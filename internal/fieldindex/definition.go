@@ -9,6 +9,7 @@ package fieldindex
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,11 +36,15 @@ type Type string
 const (
 	Text    Type = "text"
 	Number  Type = "number"
+	Decimal Type = "decimal" // since feature.Totals
 	Time    Type = "time"
 	Boolean Type = "boolean"
 )
 
-func (t Type) valid() bool { return t == Text || t == Number || t == Time || t == Boolean }
+func (t Type) valid() bool { return t == Text || t.IsNumeric() || t == Time || t == Boolean }
+
+// IsNumeric reports whether the values of the type have a sum.
+func (t Type) IsNumeric() bool { return t == Number || t == Decimal }
 
 // Field is a JSON Pointer with a type.
 type Field struct {
@@ -47,20 +52,49 @@ type Field struct {
 	Type    Type   `json:"type"`
 }
 
-// ParseField parses the short form of a field, such as /created:time. The text after the last colon is the type only if it names one.
-func ParseField(short string) Field {
-	if at := strings.LastIndexByte(short, ':'); at >= 0 && Type(short[at+1:]).valid() {
-		return Field{short[:at], Type(short[at+1:])}
+// ParseField parses the short form of a field, such as /created:time. Without a type, the field has the usual one. A colon in the last
+// name of the pointer begins the type, so that a misspelled type is not taken for a part of that name. Error: *InputError.
+func ParseField(short string, usual Type) (Field, error) {
+	at := typeColon(short)
+	if at < 0 {
+		return Field{short, usual}, nil
 	}
-	return Field{short, Text}
+	f := Field{short[:at], Type(short[at+1:])}
+	if !f.Type.valid() {
+		const detail = "has the unknown type %.40q; use %s. If the colon belongs to the name, add the type: %.80s:%s"
+		return Field{}, &InputError{fmt.Sprintf("the field %.80q", short), fmt.Sprintf(detail, f.Type, typeNames, short, cmp.Or(usual, Text))}
+	}
+	return f, nil
+}
+
+const typeNames = "text, number, decimal, time or boolean"
+
+// typeColon returns where the type of a short form begins, or -1 if it has none.
+func typeColon(short string) int {
+	if at := strings.LastIndexByte(short, ':'); at > strings.LastIndexByte(short, '/') {
+		return at
+	}
+	return -1
 }
 
 // String returns the short form.
 func (f Field) String() string {
-	if ParseField(f.Pointer) == f {
+	if f.Type == Text && typeColon(f.Pointer) < 0 {
 		return f.Pointer
 	}
 	return f.Pointer + ":" + string(f.Type)
+}
+
+// Path checks the field, and returns its parsed pointer. where is its place in the request. Error: *InputError.
+func (f Field) Path(where string) (jsondoc.Path, error) {
+	path, err := jsondoc.ParsePath(f.Pointer)
+	if err != nil {
+		return nil, &InputError{where + "/field", "is not valid: " + err.Error()}
+	}
+	if !f.Type.valid() {
+		return nil, &InputError{where + "/type", fmt.Sprintf("is %.40q; use %s", f.Type, typeNames)}
+	}
+	return path, nil
 }
 
 // Definition is what a user has asked for. It never changes.
@@ -103,12 +137,9 @@ func New(id ID, d Definition) (*Index, error) {
 	}
 	x := &Index{Definition: d, ID: id}
 	for i, f := range d.Fields {
-		path, err := jsondoc.ParsePath(f.Pointer)
+		path, err := f.Path(fmt.Sprintf("/fields/%d", i))
 		if err != nil {
-			return nil, &InputError{fmt.Sprintf("/fields/%d/field", i), "is not valid: " + err.Error()}
-		}
-		if !f.Type.valid() {
-			return nil, &InputError{fmt.Sprintf("/fields/%d/type", i), fmt.Sprintf("is %.40q; use text, number, time or boolean", f.Type)}
+			return nil, err
 		}
 		x.paths = append(x.paths, path)
 	}

@@ -9,10 +9,11 @@ import (
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
-// An encoded field is tagNull, or tagValue and one of these:
+// An encoded field is tagNull, tagUnfit, or tagValue and one of these:
 //
 //	text      its first 256 bytes, with 0xff after each zero; then 0 1, or for a longer text 0 2 and the SHA-256 of all of it
 //	number    see appendNumber
+//	decimal   as a number
 //	time      see appendTime
 //	boolean   0 or 1
 //
@@ -22,6 +23,7 @@ const (
 	tagMisfit = 0
 	tagNull   = 1
 	tagValue  = 2
+	tagUnfit  = 3 // since feature.Totals
 
 	afterZero = 0xff
 	wholeText = 1
@@ -36,6 +38,10 @@ func AppendMisfitTag(dst []byte) []byte { return append(dst, tagMisfit) }
 
 // Encoder encodes the fields of values. It reuses its memory. The zero value is ready for use.
 type Encoder struct {
+	// Legacy selects the rules below feature.Totals: an unfit field is null, and a time fits only as RFC 3339 spells it. They give other
+	// fields only to the records that are misfits by them.
+	Legacy bool
+
 	finder jsondoc.Finder
 	paths  []jsondoc.Path
 	found  []jsondoc.Found
@@ -50,7 +56,7 @@ func (e *Encoder) Encode(indexes []*Index, value []byte, contentType string, yie
 		e.paths = append(e.paths, x.paths...)
 	}
 	e.found = slices.Grow(e.found, len(e.paths))[:len(e.paths)]
-	isJSON := mayBeJSON(contentType) && e.finder.Find(value, e.paths, e.found) == nil
+	isJSON := MayBeJSON(contentType) && e.finder.Find(value, e.paths, e.found) == nil
 	found := e.found
 	for _, x := range indexes {
 		misfit := e.encodeFields(x.Fields, found[:len(x.Fields)], isJSON)
@@ -60,7 +66,8 @@ func (e *Encoder) Encode(indexes []*Index, value []byte, contentType string, yie
 	clear(e.found) // the tokens would keep the value alive
 }
 
-func mayBeJSON(contentType string) bool {
+// MayBeJSON reports whether a value with this content type can have fields.
+func MayBeJSON(contentType string) bool {
 	_, coding := keyformat.SplitMediaType(contentType)
 	return coding == "" && contentType != keyformat.RedisHash && contentType != keyformat.RedisSet && contentType != keyformat.RedisSortedSet
 }
@@ -71,20 +78,38 @@ func (e *Encoder) encodeFields(fields []Field, found []jsondoc.Found, isJSON boo
 	for _, f := range found {
 		usable = usable && !f.Repeated
 	}
-	misfit = !usable
 	e.fields = e.fields[:0]
 	for i, f := range fields {
-		if !usable || isNull(found[i].Token) {
-			e.fields = append(e.fields, tagNull)
-		} else if encoded, fits := e.appendValue(e.fields, f.Type, found[i].Token); fits {
-			e.fields = encoded
+		tag := len(e.fields)
+		if usable {
+			e.fields = e.AppendField(e.fields, f.Type, found[i].Token)
 		} else {
-			e.fields = append(e.fields, tagNull)
-			misfit = true
+			e.fields = AppendUnfit(e.fields)
+		}
+		if e.fields[tag] != tagUnfit {
+			continue
+		}
+		misfit = true
+		if e.Legacy {
+			e.fields[tag] = tagNull
 		}
 	}
 	return misfit
 }
+
+// AppendField appends the encoding of a field. token is a valid JSON value, or nil if the field is absent.
+func (e *Encoder) AppendField(dst []byte, t Type, token []byte) []byte {
+	if isNull(token) {
+		return append(dst, tagNull)
+	}
+	if encoded, fits := e.appendValue(dst, t, token); fits {
+		return encoded
+	}
+	return AppendUnfit(dst)
+}
+
+// AppendUnfit appends the encoding of a field that does not fit its type.
+func AppendUnfit(dst []byte) []byte { return append(dst, tagUnfit) }
 
 func isNull(token []byte) bool { return token == nil || string(token) == "null" }
 
@@ -93,6 +118,11 @@ func (e *Encoder) appendValue(dst []byte, t Type, token []byte) (_ []byte, fits 
 	dst = append(dst, tagValue)
 	switch t {
 	case Number:
+		return appendNumber(dst, token)
+	case Decimal:
+		if text, ok := e.unquote(token); ok {
+			return appendQuotedNumber(dst, text)
+		}
 		return appendNumber(dst, token)
 	case Boolean:
 		if string(token) == "true" {
@@ -104,7 +134,7 @@ func (e *Encoder) appendValue(dst []byte, t Type, token []byte) (_ []byte, fits 
 		if !ok {
 			return dst, false
 		}
-		return appendTime(dst, text)
+		return appendTime(dst, text, e.Legacy)
 	case Text:
 		text, ok := e.unquote(token)
 		return appendText(dst, text), ok
@@ -173,7 +203,7 @@ func fieldLength(t Type, b []byte) int {
 	switch t {
 	case Text:
 		return 1 + textLength(b[1:])
-	case Number:
+	case Number, Decimal:
 		return 1 + numberLength(b[1:])
 	case Time:
 		return 1 + timeBytes

@@ -27,7 +27,11 @@ type fataler interface {
 func newIndex(t fataler, name, prefix string, fields ...string) *fieldindex.Index {
 	d := fieldindex.Definition{Name: name, Prefix: []byte(prefix)}
 	for _, f := range fields {
-		d.Fields = append(d.Fields, fieldindex.ParseField(f))
+		field, err := fieldindex.ParseField(f, fieldindex.Text)
+		if err != nil {
+			t.Fatalf("%v", err)
+		}
+		d.Fields = append(d.Fields, field)
 	}
 	id := fieldindex.ID(1)
 	for _, c := range name {

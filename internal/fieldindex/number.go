@@ -3,6 +3,8 @@ package fieldindex
 import (
 	"bytes"
 	"encoding/binary"
+
+	"github.com/ringkv/ringkv/internal/jsondoc"
 )
 
 // A number fits if it has at most maxDigits significant digits, and is zero or has a magnitude from 10^-maxPower to 10^maxPower.
@@ -50,6 +52,14 @@ func appendNumber(dst, token []byte) (_ []byte, fits bool) {
 		}
 	}
 	return dst, true
+}
+
+// appendQuotedNumber is appendNumber for the text of a string. That must be a JSON number, without white space.
+func appendQuotedNumber(dst, text []byte) (_ []byte, fits bool) {
+	if len(text) == 0 || text[len(text)-1] <= ' ' || jsondoc.Check(text) != nil {
+		return dst, false
+	}
+	return appendNumber(dst, text)
 }
 
 // splitExponent splits a valid JSON number. It caps the exponent far beyond the length of any value, so no number of zeros in the

@@ -26,23 +26,31 @@ func (x *Index) Bounds(q Query) (low, high []byte, err error) {
 	}
 	var equal []byte
 	for i, value := range q.Equal {
-		if equal, err = appendOperand(equal, x.Fields[i], value, fmt.Sprintf("/equal/%d", i)); err != nil {
+		if equal, err = x.Fields[i].AppendOperand(equal, value, fmt.Sprintf("/equal/%d", i)); err != nil {
 			return nil, nil, err
 		}
 	}
 	equal = slices.Clip(equal)
 	low, high = equal, codec.PrefixEnd(equal)
 	if len(equal) == 0 {
-		low, high = []byte{tagNull}, []byte{tagValue + 1}
+		low, high = []byte{tagNull}, []byte{tagUnfit + 1}
 	}
 	if q.Start != nil || q.End != nil {
-		low = slices.Concat(equal, []byte{tagValue}) // no range includes null
+		low, high, err = x.Fields[len(q.Equal)].Range(q.Start, q.End, "")
+		low, high = slices.Concat(equal, low), slices.Concat(equal, high)
 	}
-	if q.Start != nil {
-		low, err = appendBound(equal, x.Fields[len(q.Equal)], q.Start, "/start")
+	return low, high, err
+}
+
+// Range returns the encodings [low, high) of the field's values from start to end. These are JSON text, or nil for no bound. No range
+// includes null or an unfit field. where is the place of the bounds in the request. Error: *InputError.
+func (f Field) Range(start, end []byte, where string) (low, high []byte, err error) {
+	low, high = []byte{tagValue}, []byte{tagUnfit}
+	if start != nil {
+		low, err = f.bound(start, where+"/start")
 	}
-	if q.End != nil && err == nil {
-		high, err = appendBound(equal, x.Fields[len(q.Equal)], q.End, "/end")
+	if end != nil && err == nil {
+		high, err = f.bound(end, where+"/end")
 	}
 	return low, high, err
 }
@@ -66,8 +74,8 @@ func (x *Index) checkShape(q Query) error {
 	return nil
 }
 
-// appendOperand appends the encoding of a value with which a field is compared. where names the value in errors.
-func appendOperand(dst []byte, f Field, value []byte, where string) ([]byte, error) {
+// AppendOperand appends the encoding of a value with which the field is compared. where names the value. Error: *InputError.
+func (f Field) AppendOperand(dst, value []byte, where string) ([]byte, error) {
 	value = bytes.TrimSpace(value)
 	if string(value) == "null" {
 		return append(dst, tagNull), nil
@@ -80,14 +88,14 @@ func appendOperand(dst []byte, f Field, value []byte, where string) ([]byte, err
 	return nil, &InputError{where, fmt.Sprintf("does not fit the field %s, whose type is %s; give %s", f.Pointer, f.Type, f.Type.rule())}
 }
 
-// appendBound is appendOperand for a bound of a range.
-func appendBound(dst []byte, f Field, value []byte, where string) ([]byte, error) {
-	encoded, err := appendOperand(dst, f, value, where)
+// bound returns the encoding of a bound of a range.
+func (f Field) bound(value []byte, where string) ([]byte, error) {
+	encoded, err := f.AppendOperand(nil, value, where)
 	if err != nil {
 		return nil, err
 	}
-	if encoded[len(dst)] == tagNull {
-		const detail = "is null, but no range of the field %s, whose type is %s, includes null; leave the bound out, or put null into equal"
+	if encoded[0] == tagNull {
+		const detail = "is null, but no range of the field %s, whose type is %s, includes null; leave the bound out, or compare the field with null"
 		return nil, &InputError{where, fmt.Sprintf(detail, f.Pointer, f.Type)}
 	}
 	if text, _ := new(Encoder).unquote(bytes.TrimSpace(value)); f.Type == Text && len(text) > OrderedTextBytes {
@@ -104,6 +112,8 @@ func (t Type) rule() string {
 		return `a JSON string, such as "7", without a lone surrogate`
 	case Number:
 		return "a number such as 19.5, with at most 100 significant digits, that is zero or between 1e-1000 and 1e1000 in magnitude"
+	case Decimal:
+		return `a number such as 19.5, or a string that contains only one, such as "19.50"`
 	case Time:
 		return `an RFC 3339 time with Z or an offset, such as "2027-01-01T00:00:00Z"`
 	case Boolean:

@@ -26,14 +26,18 @@ func wantInputError(t *testing.T, err error, where string, words ...string) {
 
 func TestShortFormOfFields(t *testing.T) {
 	for short, want := range map[string]fieldindex.Field{
-		"/a":            {Pointer: "/a", Type: fieldindex.Text},
-		"/a:time":       {Pointer: "/a", Type: fieldindex.Time},
-		"/dc:title":     {Pointer: "/dc:title", Type: fieldindex.Text},
-		"/dc:time:text": {Pointer: "/dc:time", Type: fieldindex.Text},
+		"/a":             {Pointer: "/a", Type: fieldindex.Text},
+		"/a:time":        {Pointer: "/a", Type: fieldindex.Time},
+		"/dc:title:text": {Pointer: "/dc:title", Type: fieldindex.Text},
+		"/dc:book/title": {Pointer: "/dc:book/title", Type: fieldindex.Text},
+		"/dc:time:text":  {Pointer: "/dc:time", Type: fieldindex.Text},
 	} {
-		if got := fieldindex.ParseField(short); got != want || got.String() != short {
-			t.Errorf("%s: %#v, which prints as %s", short, got, got)
+		if got, err := fieldindex.ParseField(short, fieldindex.Text); err != nil || got != want || got.String() != short {
+			t.Errorf("%s: %#v, which prints as %s: %v", short, got, got, err)
 		}
+	}
+	if _, err := fieldindex.ParseField("/due:tiem", fieldindex.Text); err == nil || !strings.Contains(err.Error(), "/due:tiem:text") {
+		t.Errorf("a misspelled type: %v", err)
 	}
 }
 

@@ -44,7 +44,7 @@ func verify(r io.Reader) (backupfile.Header, backupfile.Manifest, error) {
 
 // Later releases must read these bytes, and tell a cluster without indexes from one whose indexes are unknown.
 func TestIndexesInTheHeader(t *testing.T) {
-	due := fieldindex.Definition{Name: "due", Prefix: []byte("orders/"), Fields: []fieldindex.Field{fieldindex.ParseField("/due:time")}}
+	due := fieldindex.Definition{Name: "due", Prefix: []byte("orders/"), Fields: []fieldindex.Field{{Pointer: "/due", Type: fieldindex.Time}}}
 	for want, indexes := range map[string][]fieldindex.Definition{
 		`"bytes":0}`:              nil,
 		`"bytes":0,"indexes":[]}`: {},

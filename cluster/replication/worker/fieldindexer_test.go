@@ -21,7 +21,7 @@ import (
 func (m *testNode) defineIndex(id fieldindex.ID) {
 	m.t.Helper()
 	var set fieldindex.Set
-	x, err := fieldindex.New(id, fieldindex.Definition{Name: "x", Fields: []fieldindex.Field{fieldindex.ParseField("/a")}})
+	x, err := fieldindex.New(id, fieldindex.Definition{Name: "x", Fields: []fieldindex.Field{{Pointer: "/a", Type: fieldindex.Text}}})
 	if err == nil && id != 0 {
 		set, _, err = set.Add(x)
 	}

@@ -16,7 +16,7 @@ import (
 func (m *testNode) adoptIndex(version uint64, id fieldindex.ID) {
 	m.t.Helper()
 	set := fieldindex.Set{Version: version}
-	x, err := fieldindex.New(id, fieldindex.Definition{Name: "x", Fields: []fieldindex.Field{fieldindex.ParseField("/a")}})
+	x, err := fieldindex.New(id, fieldindex.Definition{Name: "x", Fields: []fieldindex.Field{{Pointer: "/a", Type: fieldindex.Text}}})
 	if err == nil && id != 0 {
 		set, _, err = set.Add(x)
 	}
@@ -97,7 +97,7 @@ func TestUnreadableItemDoesNotStarveADrop(t *testing.T) {
 	m.withKeys(keys)
 	set := fieldindex.Set{Version: 1}
 	add := func(id fieldindex.ID) {
-		d := fieldindex.Definition{Name: fmt.Sprint("x", id), Fields: []fieldindex.Field{fieldindex.ParseField("/a")}}
+		d := fieldindex.Definition{Name: fmt.Sprint("x", id), Fields: []fieldindex.Field{{Pointer: "/a", Type: fieldindex.Text}}}
 		x, err := fieldindex.New(id, d)
 		if err == nil {
 			set, _, err = set.Add(x)

@@ -156,8 +156,8 @@ func (r *csvReport) warnOfEmptyColumns() {
 			continue
 		}
 		advice := "Check its spelling and letter case"
-		if untyped := fieldindex.ParseField(pointer).Pointer; untyped != pointer {
-			advice = "A column has no type: write --column " + plain(untyped)
+		if f, err := fieldindex.ParseField(pointer, ""); err == nil && f.Type != "" {
+			advice = "A column has no type: write --column " + plain(f.Pointer)
 		} else if strings.Contains(pointer, ",") {
 			advice = "Repeat --column for each field"
 		}

@@ -86,7 +86,10 @@ func (f *indexFlags) index(name string) (api.Index, error) {
 	x := api.Index{Name: name, Prefix: f.prefix, AllKeys: f.allKeys}
 	flags := map[string]string{"/prefix": "--prefix"}
 	for i, short := range f.fields {
-		field := fieldindex.ParseField(short)
+		field, err := fieldindex.ParseField(short, fieldindex.Text)
+		if err != nil {
+			return api.Index{}, err
+		}
 		x.Fields = append(x.Fields, api.IndexField{Field: field.Pointer, Type: string(field.Type)})
 		flags[fmt.Sprintf("/fields/%d/field", i)] = "--field"
 	}
@@ -115,13 +118,8 @@ func nameFlag(err error, flags map[string]string) error {
 func (a *app) noteLikelyMistakes(f *indexFlags) {
 	a.NotePattern(f.prefix)
 	for _, short := range f.fields {
-		switch field := fieldindex.ParseField(short); {
-		case strings.Contains(field.Pointer, ",/"):
+		if strings.Contains(short, ",/") {
 			a.Warn(fmt.Sprintf("--field %s is one field with a comma in its name: each field needs its own --field", plain(short)))
-		case field.Pointer == short && strings.Contains(short, ":"):
-			const warning = "--field %s is a text field with a colon in its name. The types are text, number, time and boolean. " +
-				"If you mean that name, add :text"
-			a.Warn(fmt.Sprintf(warning, plain(short)))
 		}
 	}
 }

@@ -24,7 +24,7 @@ func adviceAboutIndexes() []adviceCase {
 
 // indexWrites creates an index of the keys that the adviser writes.
 func (a *adviser) indexWrites() {
-	d := fieldindex.Definition{Name: "written", Prefix: []byte("written/"), Fields: []fieldindex.Field{fieldindex.ParseField("/at")}}
+	d := fieldindex.Definition{Name: "written", Prefix: []byte("written/"), Fields: []fieldindex.Field{{Pointer: "/at", Type: fieldindex.Text}}}
 	indexes := a.nodes[0].process.node.Load().Indexes()
 	a.must(a.await(func() error {
 		_, err := indexes.Create(a.within(patience), d)

@@ -1,0 +1,185 @@
+package api
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path"
+
+	"github.com/ringkv/ringkv/api/internal/strictjson"
+)
+
+// The limits of filters.
+const (
+	MaxFilters      = 16   // conditions in where
+	MaxFilterValues = 100  // values in Filter.In
+	MaxMisfits      = 1000 // the number at which the counting of misfits stops
+)
+
+// Filter is one condition of where, in a total, a listing or a query. It has a field and one test: In, Exists, or a range. Its values are
+// JSON text, and are compared as in an index.
+type Filter struct {
+	Field string `json:"field"`          // a JSON Pointer, such as "/state"
+	Type  string `json:"type,omitempty"` // as in IndexField
+
+	// In holds if the field equals one of the values. null also finds an absent field.
+	In []json.RawMessage `json:"in,omitempty"`
+	// Start is inclusive and End is exclusive. One of them may be nil. No range includes null.
+	Start json.RawMessage `json:"start,omitempty"`
+	End   json.RawMessage `json:"end,omitempty"`
+	// Exists holds if the member is present, even as null, or with false if it is absent.
+	Exists *bool `json:"exists,omitempty"`
+}
+
+// OnMisfits says what a request does if a misfit might match it. A misfit is a record with a field that does not fit its type. It might
+// match if the request uses such a field, and none of its other fields excludes it.
+type OnMisfits string
+
+// The values of OnMisfits. The empty one selects the default.
+const (
+	MisfitsFail   OnMisfits = "fail"   // the request fails with a *MisfitsError; the default of totals
+	MisfitsReport OnMisfits = "report" // the result lacks them, and has Misfits; the default of listings and queries
+)
+
+// Misfits describes the misfits that might match a request. In JSON it has count, and key or key_b64.
+type Misfits struct {
+	Count int    // up to MaxMisfits
+	Key   string // of one of them
+}
+
+// Add counts further misfits. It keeps the first key.
+func (m *Misfits) Add(other Misfits) {
+	m.Count = min(m.Count+other.Count, MaxMisfits)
+	m.Key = cmp.Or(m.Key, other.Key)
+}
+
+// String says how many records are misfits, and names one.
+func (m Misfits) String() string {
+	switch m.Count {
+	case 1:
+		return fmt.Sprintf("the record %q might match, but has a field that does not fit its type", m.Key)
+	case MaxMisfits:
+		return fmt.Sprintf("at least %d records, such as %q, might match, but have a field that does not fit its type", m.Count, m.Key)
+	}
+	return fmt.Sprintf("%d records, such as %q, might match, but have a field that does not fit its type", m.Count, m.Key)
+}
+
+// wireMisfits is the JSON form of Misfits.
+type wireMisfits struct {
+	Count  int     `json:"count"`
+	Key    *string `json:"key,omitempty"`
+	KeyB64 *string `json:"key_b64,omitempty"`
+}
+
+// MarshalJSON implements json.Marshaler.
+func (m Misfits) MarshalJSON() ([]byte, error) {
+	w := wireMisfits{Count: m.Count}
+	w.Key, w.KeyB64 = forms([]byte(m.Key))
+	return json.Marshal(w)
+}
+
+// UnmarshalJSON implements json.Unmarshaler. It ignores unknown members.
+func (m *Misfits) UnmarshalJSON(b []byte) error {
+	var w wireMisfits
+	if err := json.Unmarshal(b, &w); err != nil {
+		return err
+	}
+	var t texts
+	*m = Misfits{Count: w.Count, Key: string(t.decode("key", w.Key, w.KeyB64))}
+	return t.err
+}
+
+// MisfitsError is an ErrMisfits with the records.
+type MisfitsError struct{ Misfits }
+
+func (e *MisfitsError) Error() string {
+	return e.String() + ": correct the record or the field's type, or set on_misfits to report for a result without misfits"
+}
+
+// Is makes errors.Is(err, ErrMisfits) hold.
+func (e *MisfitsError) Is(target error) bool { return target == ErrMisfits }
+
+var filterMembers = [...]string{"field", "type", "in", "start", "end", "exists"}
+
+// filterEquivalents says what a filter takes in place of the members of a transaction's conditions.
+var filterEquivalents = map[string]string{
+	"json": `in, such as "in":["paid"]`,
+	"min":  "start, which is inclusive",
+	"max":  "end, which is exclusive",
+}
+
+// nameEquivalent improves the error for a member that only the conditions of transactions have.
+func nameEquivalent(err error) error {
+	if e, ok := errors.AsType[*strictjson.Error](err); ok && filterEquivalents[path.Base(e.Pointer)] != "" {
+		e.Detail = "is for the conditions of transactions; a filter takes " + filterEquivalents[path.Base(e.Pointer)]
+	}
+	return err
+}
+
+// where parses an array of filters.
+func (d *decoder) where() (filters []Filter, _ error) {
+	err := d.Array(func(i int) error {
+		if i >= MaxFilters {
+			return d.ErrorAt(fmt.Sprintf("is one condition too many: where has at most %d; join the values of one field with in", MaxFilters))
+		}
+		var f Filter
+		seen, err := d.Object(filterMembers[:], func(name string) error { return d.filterMember(name, &f) })
+		if err != nil {
+			return nameEquivalent(err)
+		}
+		filters = append(filters, f)
+		return d.checkFilter(&f, seen)
+	})
+	return filters, err
+}
+
+func (d *decoder) filterMember(name string, f *Filter) (err error) {
+	switch name {
+	case "field":
+		f.Field, err = d.wholeText()
+	case "type":
+		f.Type, err = d.wholeText()
+	case "in":
+		f.In, err = d.operands(MaxFilterValues, fmt.Sprintf("in has at most %d; use a range, or several requests", MaxFilterValues))
+	case "start":
+		f.Start, err = d.operand()
+	case "end":
+		f.End, err = d.operand()
+	case "exists":
+		f.Exists = new(bool)
+		*f.Exists, err = d.Bool()
+	}
+	return err
+}
+
+func (d *decoder) checkFilter(f *Filter, seen strictjson.Members) error {
+	switch {
+	case !seen.Has("in", "start", "end", "exists"):
+		return d.ErrorAt("has no test: give in, exists, or a range with start or end")
+	case seen.Has("in") && len(f.In) == 0:
+		return d.ErrorAt("is empty, so no record could match: give at least one value", "in")
+	}
+	return cmp.Or(d.require(seen, "field"), d.exclude(seen, "in", "start", "end", "exists"), d.exclude(seen, "exists", "start", "end"))
+}
+
+// operands parses an array of up to limit values, with which a field is compared. rule explains the limit.
+func (d *decoder) operands(limit int, rule string) (values []json.RawMessage, _ error) {
+	err := d.Array(func(i int) error {
+		if i >= limit {
+			return d.ErrorAt("is one value too many: " + rule)
+		}
+		value, err := d.operand()
+		values = append(values, value)
+		return err
+	})
+	return values, err
+}
+
+func (d *decoder) onMisfits() (OnMisfits, error) {
+	text, err := d.wholeText()
+	if value := OnMisfits(text); err != nil || value == MisfitsFail || value == MisfitsReport {
+		return value, err
+	}
+	return "", d.ErrorAt("must be fail or report")
+}
