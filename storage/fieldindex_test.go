@@ -13,6 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/ring"
@@ -37,9 +38,14 @@ func newFieldIndex(t tb, id fieldindex.ID, prefix string, fields ...string) *fie
 	return x
 }
 
+// entriesOf returns what begins the engine keys of an index's entries.
+func entriesOf(id fieldindex.ID) []byte {
+	return binary.BigEndian.AppendUint64(layout.AppendPrefix(nil, layout.IndexPartition, layout.BucketFieldEntry), uint64(id))
+}
+
 // storedEntries returns the positions of the entries of an index in a partition, in ascending order.
 func storedEntries(t tb, r engine.Reader, id fieldindex.ID, p ring.PartitionID) (positions []string) {
-	start := binary.BigEndian.AppendUint64(layout.AppendPrefix(nil, layout.IndexPartition, layout.BucketFieldEntry), uint64(id))
+	start := entriesOf(id)
 	check(t, r.Scan(start, storage.PastFolder(start, false), false, func(k, value []byte) (bool, error) {
 		if ring.PartitionID(binary.BigEndian.Uint16(value)) == p {
 			positions = append(positions, string(k[len(start):]))
@@ -50,14 +56,30 @@ func storedEntries(t tb, r engine.Reader, id fieldindex.ID, p ring.PartitionID) 
 }
 
 // positionsOf returns where a value belongs in an index.
-func positionsOf(x *fieldindex.Index, key, value []byte, contentType string) (positions []string) {
-	new(fieldindex.Encoder).Encode([]*fieldindex.Index{x}, value, contentType, func(_ *fieldindex.Index, fields []byte, misfit bool) {
+func positionsOf(x *fieldindex.Index, legacy bool, key, value []byte, contentType string) (positions []string) {
+	e := fieldindex.Encoder{Legacy: legacy}
+	e.Encode([]*fieldindex.Index{x}, value, contentType, func(_ *fieldindex.Index, fields []byte, misfit bool) {
 		positions = append(positions, string(fields)+string(key))
 		if misfit {
 			positions = append(positions, string(fieldindex.AppendMisfitTag(nil))+string(key))
 		}
 	})
 	return positions
+}
+
+// servedPositions is positionsOf by the rules that the index has. While that is converting, a record that is still in the list of misfits
+// may have its legacy positions.
+func servedPositions(t tb, r engine.Reader, x *fieldindex.Index, key, value []byte, contentType string) []string {
+	encoding, err := indexing.NewReader(r).Encoding(x.ID)
+	if !errors.Is(err, fieldindex.ErrBuilding) {
+		check(t, err)
+	}
+	legacy := positionsOf(x, true, key, value, contentType)
+	_, err = r.Get(append(entriesOf(x.ID), legacy[0]...))
+	if encoding == indexing.Legacy || encoding == indexing.Converting && err == nil {
+		return legacy
+	}
+	return positionsOf(x, false, key, value, contentType)
 }
 
 // impliedEntries is storedEntries as computed from the stored items, including the expired ones.
@@ -67,7 +89,7 @@ func impliedEntries(t tb, r engine.Reader, x *fieldindex.Index, p ring.Partition
 		item, err := layout.DecodeItem(record)
 		check(t, err)
 		value, err := item.Value(r, p, k[layout.PrefixBytes:])
-		positions = append(positions, positionsOf(x, k[layout.PrefixBytes:], value, string(item.ContentType))...)
+		positions = append(positions, servedPositions(t, r, x, k[layout.PrefixBytes:], value, string(item.ContentType))...)
 		return true, err
 	}))
 	slices.Sort(positions)
@@ -104,12 +126,18 @@ func scrubFieldIndexes(r engine.Reader) error {
 
 // settleFieldIndexes adopts indexes, and takes steps until nothing is pending. It returns the number of steps that have reconciled.
 func settleFieldIndexes(t tb, b *storage.Batch, indexes []*fieldindex.Index, partitions ...ring.PartitionID) (steps int) {
+	return settleAtLevel(t, b, feature.Newest, indexes, partitions...)
+}
+
+func settleAtLevel(t tb, b *storage.Batch, level feature.Level, indexes []*fieldindex.Index, partitions ...ring.PartitionID) (steps int) {
 	for k := b.FieldIndexes(); ; {
-		check(t, k.Adopt(indexes, func() []ring.PartitionID { return partitions }))
+		check(t, k.Adopt(indexes, level, func() []ring.PartitionID { return partitions }))
 		var err error
 		switch live, dropped := k.Pending(false), k.Pending(true); {
 		case k.Clearing():
 			_, err = k.Clear()
+		case k.Converting():
+			_, err = k.Convert()
 		case len(live)+len(dropped) == 0:
 			return steps
 		default:
@@ -149,6 +177,7 @@ type fieldNode struct {
 	*indexNode
 	known  []*fieldindex.Index // all that it has ever had
 	wanted map[int]*fieldindex.Index
+	level  feature.Level
 }
 
 var fieldPartitions = indexNodePartitions[:3]
@@ -166,7 +195,18 @@ func (n *fieldNode) indexes() (all []*fieldindex.Index) {
 }
 
 func (n *fieldNode) Adopt(t *rapid.T) {
-	check(t, n.batch.FieldIndexes().Adopt(n.indexes(), func() []ring.PartitionID { return indexNodePartitions }))
+	check(t, n.batch.FieldIndexes().Adopt(n.indexes(), n.level, func() []ring.PartitionID { return indexNodePartitions }))
+}
+
+// Convert may raise the level, and takes a step of the conversion.
+func (n *fieldNode) Convert(t *rapid.T) {
+	if rapid.IntRange(0, 2).Draw(t, "raise?") == 2 {
+		n.level = feature.Totals
+		n.Adopt(t)
+		return
+	}
+	_, err := n.batch.FieldIndexes().Convert()
+	check(t, err)
 }
 
 // Define creates an index, drops one, or replaces one by another definition.
@@ -175,7 +215,7 @@ func (n *fieldNode) Define(t *rapid.T) {
 	delete(n.wanted, slot)
 	if rapid.IntRange(0, 3).Draw(t, "drop?") < 3 {
 		prefix := rapid.SampledFrom([]string{"", "", "1/", "1/4", "2"}).Draw(t, "prefix")
-		fields := rapid.SampledFrom([][]string{{"/state"}, {"/n:number"}, {"/long", "/state"}}).Draw(t, "fields")
+		fields := rapid.SampledFrom([][]string{{"/state"}, {"/n:number"}, {"/at:time"}, {"/long", "/state"}}).Draw(t, "fields")
 		n.wanted[slot] = newFieldIndex(t, fieldindex.ID(len(n.known)+1), prefix, fields...)
 		n.known = append(n.known, n.wanted[slot])
 	}
@@ -202,6 +242,10 @@ func (n *fieldNode) WriteRecords(t *rapid.T) {
 			c.Value = append(bytes.Repeat([]byte(" "), engine.MaxValueBytes), value...) // its fields are in the second chunk
 		case 16, 17:
 			c.Value = []byte(`{"state":7}`)
+		case 18, 19:
+			c.Value = []byte(`{"n":"7","at":"2027-03-01 10:00+0100"}`)
+		case 20:
+			c.Value = append(bytes.Repeat([]byte(" "), engine.MaxValueBytes), '{') // it fills a step of the conversion
 		}
 		commands = append(commands, c)
 	}
@@ -249,7 +293,7 @@ func (n *fieldNode) Query(t *rapid.T) {
 		items, _, err := storage.Scan(v, p, storage.ScanOptions{Start: x.Prefix, End: storage.PastFolder(x.Prefix, false)})
 		check(t, err)
 		for _, it := range items {
-			want = append(want, positionsOf(x, it.Key, it.Value, it.ContentType)[0]+string(it.Value))
+			want = append(want, servedPositions(t, v, x, it.Key, it.Value, it.ContentType)[0]+string(it.Value))
 		}
 	}
 	slices.Sort(want)
@@ -289,18 +333,18 @@ func (n *fieldNode) Check(t *rapid.T) {
 // them. In the end all indexes must become complete, and dropping them must leave nothing.
 func TestEntriesFollowItems(t *testing.T) {
 	seed.Check(t, func(t *rapid.T) {
-		n := &fieldNode{wanted: map[int]*fieldindex.Index{}, indexNode: &indexNode{
+		n := &fieldNode{wanted: map[int]*fieldindex.Index{}, level: feature.Totals - 1, indexNode: &indexNode{
 			disk: memdb.NewDisk(), options: memdb.Options{MaxBatchBytes: 400 << 10}, saved: map[ring.PartitionID][]byte{}, drawer: newDrawer(),
 		}}
 		n.open(t)
 		n.observe(t)
 		n.Define(t)
 		n.Define(t)
-		settleFieldIndexes(t, n.batch, n.indexes(), indexNodePartitions...)
+		settleAtLevel(t, n.batch, n.level, n.indexes(), indexNodePartitions...)
 		t.Repeat(map[string]func(*rapid.T){
 			"": n.Check, "Define": n.Define, "Reconcile": n.Reconcile, "Reconcile again": n.Reconcile, "Query": n.Query,
 			"Commands": n.Commands, "WriteRecords": n.WriteRecords, "WriteRecords again": n.WriteRecords, "Restore": n.Restore,
-			"WriteWithoutBatch": n.WriteWithoutBatch, "Replace": n.Replace, "StepReplacements": n.StepReplacements,
+			"WriteWithoutBatch": n.WriteWithoutBatch, "Replace": n.Replace, "StepReplacements": n.StepReplacements, "Convert": n.Convert,
 			"Crash": func(t *rapid.T) {
 				n.Crash(t)
 				n.observe(t)
@@ -324,10 +368,19 @@ func (n *fieldNode) finish(t *rapid.T) {
 		if !n.batch.FieldIndexes().Complete(x.ID) {
 			t.Fatalf("the index %s is incomplete although nothing is pending", x.Name)
 		}
+		checkEncoding(t, n.e, x, indexing.Current)
 	}
 	settleFieldIndexes(t, n.batch, nil, indexNodePartitions...)
 	if left := fieldRecords(t, n.e); len(left) > 0 {
 		t.Fatalf("%d records are left after all indexes were dropped", len(left))
+	}
+}
+
+func checkEncoding(t tb, e engine.Engine, x *fieldindex.Index, want indexing.Encoding) {
+	v := e.View()
+	defer v.Close()
+	if got, err := indexing.NewReader(v).Encoding(x.ID); got != want || err != nil {
+		t.Fatalf("the index %s is %v (%v), want %v", x.Name, got, err, want)
 	}
 }
 

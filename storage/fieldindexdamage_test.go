@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/test/seed"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -349,7 +350,7 @@ func checkRecovery(t *testing.T, state engine.View, indexes []*fieldindex.Index)
 		return true, errors.Join(b.Set(k, value), b.Commit())
 	}))
 	b := storage.NewBatch(e)
-	check(t, b.FieldIndexes().Adopt(indexes, nil))
+	check(t, b.FieldIndexes().Adopt(indexes, feature.Newest, nil))
 	if pending := b.FieldIndexes().Pending(false); !slices.Equal(pending, []ring.PartitionID{0}) {
 		t.Errorf("after the crash the partitions %v are pending, want only 0", pending)
 	}

@@ -3,6 +3,7 @@ package storage_test
 import (
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/indexing"
@@ -15,7 +16,7 @@ func TestDropBuildsNoOtherIndex(t *testing.T) {
 	b, old := smallIndex(t, e)
 	p, k := ring.PartitionID(0), b.batch.FieldIndexes()
 	paused := []*fieldindex.Index{newFieldIndex(t, 99, string(old[0].Prefix), "/other")}
-	check(t, k.Adopt(paused, func() []ring.PartitionID { return []ring.PartitionID{p} }))
+	check(t, k.Adopt(paused, feature.Newest, func() []ring.PartitionID { return []ring.PartitionID{p} }))
 	for len(k.Pending(true)) > 0 {
 		_, err := k.Reconcile(p, true)
 		check(t, err)

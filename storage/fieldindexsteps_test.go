@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -76,7 +77,8 @@ func TestStepAfterADropPassesFewKeys(t *testing.T) {
 	settleFieldIndexes(t, b.batch, []*fieldindex.Index{newFieldIndex(t, 1, "r/", "/name")}, 0)
 	settleFieldIndexes(t, b.batch, nil, 0)
 	k, passed := b.batch.FieldIndexes(), 0
-	check(t, k.Adopt([]*fieldindex.Index{newFieldIndex(t, 2, "r/", "/name")}, func() []ring.PartitionID { return []ring.PartitionID{0} }))
+	other := []*fieldindex.Index{newFieldIndex(t, 2, "r/", "/name")}
+	check(t, k.Adopt(other, feature.Newest, func() []ring.PartitionID { return []ring.PartitionID{0} }))
 	e.pass = func([]byte) error {
 		passed++
 		return nil
@@ -95,7 +97,7 @@ func TestBackfillPassesOverAnUnreadablePrefix(t *testing.T) {
 	settleFieldIndexes(t, b.batch, nil, 0)
 	indexes := []*fieldindex.Index{newFieldIndex(t, 1, "a/", "/name"), newFieldIndex(t, 2, "orders/", "/name")}
 	k := b.batch.FieldIndexes()
-	check(t, k.Adopt(indexes, func() []ring.PartitionID { return []ring.PartitionID{0} }))
+	check(t, k.Adopt(indexes, feature.Newest, func() []ring.PartitionID { return []ring.PartitionID{0} }))
 	lost := string(layout.AppendItemKey(nil, 0, []byte("a/00900")))
 	e.pass = func(key []byte) error {
 		if string(key) == lost {

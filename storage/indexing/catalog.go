@@ -17,6 +17,9 @@ import (
 type root struct {
 	// maintained is false while the records of this package mean nothing. Writes then ignore them, and Clear deletes them.
 	maintained bool
+	// upgraded says that writes follow the rules of feature.Totals. It is set only while maintained is, and the release before that level
+	// cannot decode it.
+	upgraded bool
 	// next is where the work in progress continues: an engine key for Clear, or the key of a record for the backfill. It is empty at a
 	// start.
 	next     []byte
@@ -36,13 +39,31 @@ type backfill struct {
 	pruning bool
 }
 
+// The first byte of the root. It is on disk.
+const (
+	phaseClearing = 0
+	phaseLegacy   = 1
+	phaseUpgraded = 2 // since feature.Totals
+)
+
+func (r *root) phase() byte {
+	switch {
+	case r.upgraded:
+		return phaseUpgraded
+	case r.maintained:
+		return phaseLegacy
+	}
+	return phaseClearing
+}
+
 func readRoot(r engine.Reader) (root, error) {
 	value, err := get(r, rootKey(), "the catalog")
 	if value == nil {
 		return root{}, err
 	}
 	d := codec.NewDecoder(slices.Clone(value))
-	out := root{maintained: d.Bool(), next: d.Bytes()}
+	phase := d.Enum(phaseUpgraded)
+	out := root{maintained: phase != phaseClearing, upgraded: phase == phaseUpgraded, next: d.Bytes()}
 	out.backfill = backfill{
 		partition: ring.PartitionID(d.UpTo(ring.MaxPartitions)), prefix: d.Bytes(), visited: d.Uvarint(), pruning: d.Bool(),
 	}
@@ -57,7 +78,7 @@ func readRoot(r engine.Reader) (root, error) {
 }
 
 func (r *root) encode() []byte {
-	value := codec.AppendBytes([]byte{codec.BoolByte(r.maintained)}, r.next)
+	value := codec.AppendBytes([]byte{r.phase()}, r.next)
 	value = codec.AppendBytes(codec.AppendUvarints(value, uint64(r.backfill.partition)), r.backfill.prefix)
 	value = append(codec.AppendUvarints(value, r.backfill.visited), codec.BoolByte(r.backfill.pruning))
 	value = codec.AppendBytes(value, r.overflowed)
@@ -76,20 +97,47 @@ type state struct {
 	dropped bool
 	// pending has the partitions in which a record may lack its entry, or an entry may be outdated.
 	pending partitionSet
+	// unconverted is the position in the list of misfits from which on these may have legacy entries. It is empty unless the index is
+	// live and Converting.
+	unconverted []byte
 }
+
+func (s *state) converting() bool { return len(s.unconverted) > 0 }
+
+// The first byte of a state. It is on disk.
+const (
+	stateLive       = 0
+	stateDropped    = 1
+	stateConverting = 2 // since feature.Totals; the position follows
+)
 
 func readState(r engine.Reader, id fieldindex.ID) (state, error) {
 	value, err := get(r, catalogKey(id, kindState), "the state of an index")
 	if err != nil {
 		return state{}, err
 	}
-	if len(value) == 0 || value[0] > 1 {
+	d := codec.NewDecoder(slices.Clone(value))
+	kind := d.Enum(stateConverting)
+	s := state{dropped: kind == stateDropped}
+	if kind == stateConverting {
+		s.unconverted = d.NonEmpty()
+	}
+	s.pending = d.Next(len(d.Rest))
+	if d.Finish() != nil {
 		return state{}, damaged("the state of an index does not decode")
 	}
-	return state{dropped: value[0] == 1, pending: slices.Clone(value[1:])}, nil
+	return s, nil
 }
 
-func (s *state) encode() []byte { return append([]byte{codec.BoolByte(s.dropped)}, s.pending...) }
+func (s *state) encode() []byte {
+	switch {
+	case s.dropped:
+		return append([]byte{stateDropped}, s.pending...)
+	case s.converting():
+		return append(codec.AppendBytes([]byte{stateConverting}, s.unconverted), s.pending...)
+	}
+	return append([]byte{stateLive}, s.pending...)
+}
 
 // catalog is the indexes that an engine has, and how complete they are.
 type catalog struct {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/layout"
 )
 
 const (
@@ -138,18 +137,9 @@ func (k *Keeper) writeSome(b engine.Batch, rest []change, atLeastOne bool) ([]ch
 	return rest, nil
 }
 
-// reconcileChanged is reconcile for a key that was just written or deleted. So its item is in memory, and no old value is read.
+// reconcileChanged is reconcileKey for a key that was just written or deleted. So its item is in memory, and no old value is read.
 func (w *writer) reconcileChanged(key []byte) error {
-	w.key = appendReverseKey(w.key[:0], w.partition, key)
-	stored, err := get(w.batch, w.key, "a reverse record")
-	if err != nil {
-		return err
-	}
-	w.key = layout.AppendItemKey(w.key[:0], w.partition, key)
-	item, err := w.batch.Get(w.key)
-	if err == nil || errors.Is(err, engine.ErrNotFound) {
-		_, err = w.reconcile(key, item, stored)
-	}
+	_, err := w.reconcileKey(key)
 	if errors.Is(err, engine.ErrCorrupt) { // only after an overflow, if the engine has flushed the item and then lost it
 		return damaged("an item that was just written cannot be read")
 	}

@@ -1,6 +1,7 @@
 package indexing
 
 import (
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
@@ -30,10 +31,17 @@ func NewKeeper(e engine.Engine) *Keeper {
 
 // Adopt makes the wanted indexes those that the engine maintains, and reads which partitions are pending. It adopts nothing while
 // Clearing holds. stored returns the partitions of which the engine may have items.
-func (k *Keeper) Adopt(wanted []*fieldindex.Index, stored func() []ring.PartitionID) error {
-	return k.update(func(engine.Batch) error {
-		if k.catalog.maintained {
-			k.catalog.adopt(wanted, stored)
+//
+// The node must have adopted level durably. From feature.Totals on, the entries follow the rules of that level for ever.
+func (k *Keeper) Adopt(wanted []*fieldindex.Index, level feature.Level, stored func() []ring.PartitionID) error {
+	return k.update(func(b engine.Batch) error {
+		c := k.catalog
+		if !c.maintained {
+			return nil
+		}
+		c.adopt(wanted, stored)
+		if level >= feature.Totals && !c.upgraded {
+			return c.upgrade(b)
 		}
 		return nil
 	})
@@ -66,6 +74,7 @@ func (k *Keeper) use(c *catalog) {
 	k.catalog = c
 	k.loaded = true
 	k.writer.indexes = c.live()
+	k.writer.encoder.Legacy = !c.upgraded
 }
 
 // load reads the catalog. No Commit is between its batches, so the partitions that have overflowed have lost the rest in a crash.

@@ -49,6 +49,14 @@ func appendEntryKey(dst []byte, s stem, key []byte) []byte {
 	return append(append(layout.AppendPrefix(dst, layout.IndexPartition, layout.BucketFieldEntry), s...), key...)
 }
 
+// decodeEntry returns the position and the partition of a stored entry. The position aliases k.
+func decodeEntry(k, value []byte) (position []byte, p ring.PartitionID, err error) {
+	if len(value) != 2 {
+		return nil, 0, damaged("an entry does not decode")
+	}
+	return k[layout.PrefixBytes+idBytes:], ring.PartitionID(binary.BigEndian.Uint16(value)), nil
+}
+
 func appendReverseKey(dst []byte, p ring.PartitionID, key []byte) []byte {
 	return append(appendPartition(layout.AppendPrefix(dst, layout.IndexPartition, layout.BucketFieldReverse), p), key...)
 }

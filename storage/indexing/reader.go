@@ -1,13 +1,11 @@
 package indexing
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/engine"
-	"github.com/ringkv/ringkv/storage/layout"
 )
 
 // Reader reads the field indexes in one state of an engine. Its methods return fieldindex.ErrDamaged if they cannot.
@@ -19,18 +17,11 @@ func NewReader(r engine.Reader) Reader { return Reader{r} }
 // Check returns fieldindex.ErrBuilding unless an index is complete in all of the partitions. overflowed are those of them whose newest
 // entries are still being written. Nobody may read these, but a view that is opened a little later has them.
 func (r Reader) Check(id fieldindex.ID, partitions []ring.PartitionID) (overflowed []ring.PartitionID, err error) {
-	root, err := readRoot(r.r)
+	root, s, err := r.readLive(id)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains(root.ids, id) {
-		return nil, fieldindex.ErrBuilding
-	}
-	s, err := readState(r.r, id)
-	if err != nil {
-		return nil, err
-	}
-	if s.dropped || len(s.pending) > 0 && slices.ContainsFunc(partitions, s.pending.has) {
+	if len(s.pending) > 0 && slices.ContainsFunc(partitions, s.pending.has) {
 		return nil, fieldindex.ErrBuilding
 	}
 	for _, p := range root.overflowed.list() {
@@ -39,6 +30,20 @@ func (r Reader) Check(id fieldindex.ID, partitions []ring.PartitionID) (overflow
 		}
 	}
 	return overflowed, nil
+}
+
+// readLive returns the root and the state of an index, or fieldindex.ErrBuilding unless that is live.
+func (r Reader) readLive(id fieldindex.ID) (root root, s state, err error) {
+	if root, err = readRoot(r.r); err != nil {
+		return root, s, err
+	}
+	if !slices.Contains(root.ids, id) {
+		return root, s, fieldindex.ErrBuilding
+	}
+	if s, err = readState(r.r, id); err == nil && s.dropped {
+		err = fieldindex.ErrBuilding
+	}
+	return root, s, err
 }
 
 // Usage returns the size of a partition's entries in each index that has some.
@@ -75,10 +80,11 @@ func Scan(v engine.View, id fieldindex.ID, low, high []byte, reverse bool, visit
 	start, end := appendEntryKey(nil, index, low), appendEntryKey(nil, index, high)
 	var visitErr error
 	each := func(k, value []byte) (more bool, _ error) {
-		if len(value) != 2 {
-			return false, damaged("an entry does not decode")
+		position, p, err := decodeEntry(k, value)
+		if err != nil {
+			return false, err
 		}
-		more, visitErr = visit(k[layout.PrefixBytes+idBytes:], ring.PartitionID(binary.BigEndian.Uint16(value)))
+		more, visitErr = visit(position, p)
 		return more && visitErr == nil, nil
 	}
 	var err error

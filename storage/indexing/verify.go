@@ -63,10 +63,10 @@ func checkEntries(r engine.Reader, id fieldindex.ID) error {
 	}
 	entries := below(appendEntryKey(nil, appendID(nil, id), nil))
 	err = r.Scan(entries.Start, entries.End, false, func(k, value []byte) (bool, error) {
-		if len(value) != 2 {
-			return false, damaged("an entry does not decode")
+		_, p, err := decodeEntry(k, value)
+		if err != nil {
+			return false, err
 		}
-		p := ring.PartitionID(binary.BigEndian.Uint16(value))
 		t := tallies[p]
 		t.add(id, k, -1)
 		tallies[p] = t
@@ -105,8 +105,11 @@ func checkPartition(r engine.Reader, p ring.PartitionID, known *catalog) error {
 			return damaged(fmt.Sprintf("partition %d has entries of an index that is gone", p))
 		}
 	}
-	complete := slices.DeleteFunc(c.live(), func(x *fieldindex.Index) bool { return c.overflowed.has(p) || c.find(x.ID).pending.has(p) })
-	implied, err := sumItems(r, p, complete)
+	complete := slices.DeleteFunc(c.live(), func(x *fieldindex.Index) bool {
+		s := c.find(x.ID).state
+		return c.overflowed.has(p) || s.pending.has(p) || s.converting() // the values do not say which misfits are converted
+	})
+	implied, err := sumItems(r, p, deriver{indexes: complete, encoder: fieldindex.Encoder{Legacy: !c.upgraded}})
 	for _, x := range complete {
 		if err == nil && stored.of(x.ID) != implied.of(x.ID) {
 			return damaged(fmt.Sprintf("the entries of the index %s in partition %d differ from the values of its records", x.Name, p))
@@ -135,10 +138,9 @@ func sumReverses(r engine.Reader, p ring.PartitionID) (t tally, err error) {
 	return t, asDamaged(err, "a reverse record")
 }
 
-// sumItems returns the tally of the entries that the values of a partition imply in some indexes.
-func sumItems(r engine.Reader, p ring.PartitionID, indexes []*fieldindex.Index) (t tally, err error) {
-	d := deriver{indexes: indexes}
-	for _, prefix := range outermostPrefixes(indexes) {
+// sumItems returns the tally of the entries that the values of a partition imply in the indexes of d.
+func sumItems(r engine.Reader, p ring.PartitionID, d deriver) (t tally, err error) {
+	for _, prefix := range outermostPrefixes(d.indexes) {
 		items := below(layout.AppendItemKey(nil, p, prefix))
 		err := r.Scan(items.Start, items.End, false, func(k, item []byte) (bool, error) {
 			key := k[layout.PrefixBytes:]

@@ -2,6 +2,7 @@ package indexing
 
 import (
 	"bytes"
+	"errors"
 	"iter"
 	"slices"
 
@@ -119,6 +120,22 @@ func (w *writer) reconcile(key, encoded, stored []byte) (chunkBytes int, err err
 		return chunkBytes, err
 	}
 	return chunkBytes, w.replace(key, stored, wanted)
+}
+
+// reconcileKey is reconcile for a key whose item and reverse record are not read yet. It returns the size of all that it has read.
+func (w *writer) reconcileKey(key []byte) (readBytes int, err error) {
+	w.key = appendReverseKey(w.key[:0], w.partition, key)
+	stored, err := get(w.batch, w.key, "a reverse record")
+	if err != nil {
+		return 0, err
+	}
+	w.key = layout.AppendItemKey(w.key[:0], w.partition, key)
+	item, err := w.batch.Get(w.key)
+	if err != nil && !errors.Is(err, engine.ErrNotFound) {
+		return 0, err
+	}
+	chunkBytes, err := w.reconcile(key, item, stored)
+	return len(stored) + len(item) + chunkBytes, err
 }
 
 // prune deletes the entries that a key has in dropped indexes. stored is its present reverse record.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
@@ -42,7 +43,7 @@ func (s *store) adopt(set fieldindex.Set) {
 	s.indexes = set
 	keeper := storage.NewBatch(s.engine).FieldIndexes()
 	stored := func() []ring.PartitionID { return []ring.PartitionID{only} }
-	for must(keeper, keeper.Adopt(set.Indexes, stored)).Clearing() { // a new engine maintains no index yet
+	for must(keeper, keeper.Adopt(set.Indexes, feature.Newest, stored)).Clearing() { // a new engine maintains no index yet
 		must(keeper.Clear())
 	}
 	for _, dropped := range []bool{false, true} {

@@ -107,7 +107,7 @@ func (x *fieldIndexer) refresh() error {
 	}
 	keeper, logger := x.batch.FieldIndexes(), x.replicas.cfg.Logger
 	stored := x.replicas.cfg.Log.Groups // with the destroyed replicas, whose deletions may not have begun
-	if err := keeper.Adopt(x.set.Indexes, stored); err != nil {
+	if err := keeper.Adopt(x.set.Indexes, x.replicas.cfg.Log.Level(), stored); err != nil {
 		return err
 	}
 	if damage := keeper.TakeDamage(); damage != nil {
@@ -180,13 +180,14 @@ func (x *fieldIndexer) rank(t fieldTask) int {
 
 // busy reports whether step has something to do.
 func (x *fieldIndexer) busy() bool {
-	return x.work > 0 && (len(x.tasks) > 0 || x.set.Version != 0 && x.batch.FieldIndexes().Clearing())
+	keeper := x.batch.FieldIndexes()
+	return x.work > 0 && x.set.Version != 0 && (len(x.tasks) > 0 || keeper.Clearing() || x.mayBuild && keeper.Converting())
 }
 
 // pending reports whether entries are still to be written or deleted, in this tick or a later one.
 func (x *fieldIndexer) pending() bool {
 	keeper := x.batch.FieldIndexes()
-	return x.set.Version != 0 && (keeper.Clearing() || len(keeper.Pending(false)) > 0 || len(keeper.Pending(true)) > 0)
+	return x.set.Version != 0 && (keeper.Clearing() || keeper.Converting() || len(keeper.Pending(false)) > 0 || len(keeper.Pending(true)) > 0)
 }
 
 // step takes one step if the tick has work left.
@@ -195,10 +196,20 @@ func (x *fieldIndexer) step() error {
 		return nil
 	}
 	x.replicas.disk.sync.dirty = true
-	if x.batch.FieldIndexes().Clearing() {
+	switch {
+	case x.batch.FieldIndexes().Clearing():
 		return x.clear()
+	case len(x.tasks) > 0:
+		return x.reconcile(x.tasks[0])
 	}
-	return x.reconcile(x.tasks[0])
+	return x.convert()
+}
+
+// convert takes a step of converting the misfits from below feature.Totals. It comes last, because their indexes answer queries meanwhile.
+func (x *fieldIndexer) convert() error {
+	work, err := x.batch.FieldIndexes().Convert()
+	x.work -= work
+	return err
 }
 
 // clear takes a step of deleting discarded entries. After damage it tries again in the next tick: MarkLosses lets the engine forget that.
