@@ -38,14 +38,14 @@ func newFieldIndex(t tb, id fieldindex.ID, prefix string, fields ...string) *fie
 	return x
 }
 
-// entriesOf returns what begins the engine keys of an index's entries.
-func entriesOf(id fieldindex.ID) []byte {
+// entryPrefix returns what begins the engine keys of an index's entries.
+func entryPrefix(id fieldindex.ID) []byte {
 	return binary.BigEndian.AppendUint64(layout.AppendPrefix(nil, layout.IndexPartition, layout.BucketFieldEntry), uint64(id))
 }
 
 // storedEntries returns the positions of the entries of an index in a partition, in ascending order.
 func storedEntries(t tb, r engine.Reader, id fieldindex.ID, p ring.PartitionID) (positions []string) {
-	start := entriesOf(id)
+	start := entryPrefix(id)
 	check(t, r.Scan(start, storage.PastFolder(start, false), false, func(k, value []byte) (bool, error) {
 		if ring.PartitionID(binary.BigEndian.Uint16(value)) == p {
 			positions = append(positions, string(k[len(start):]))
@@ -75,7 +75,7 @@ func servedPositions(t tb, r engine.Reader, x *fieldindex.Index, key, value []by
 		check(t, err)
 	}
 	legacy := positionsOf(x, true, key, value, contentType)
-	_, err = r.Get(append(entriesOf(x.ID), legacy[0]...))
+	_, err = r.Get(append(entryPrefix(x.ID), legacy[0]...))
 	if encoding == indexing.Legacy || encoding == indexing.Converting && err == nil {
 		return legacy
 	}
