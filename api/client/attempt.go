@@ -34,6 +34,7 @@ type attemptResult struct {
 	ringStale bool          // the node was not reached or is not the leader: refresh the ring
 	ended     error         // why the caller's context ended during the attempt; nil if it did not
 	newToken  bool          // the node has refused an access token that has been replaced
+	outlasted bool          // the node has computed for all the time that it had
 	unsent    bool          // no byte was sent: another node may be asked without a pause
 }
 
@@ -98,7 +99,9 @@ func (a *attempts) send(ctx context.Context, e *endpoint) attemptResult {
 func (a *attempts) note(ctx context.Context, e *endpoint, v *attemptResult) {
 	cl := a.cl
 	a.count++
-	a.c.noteService(ctx, e, v.err)
+	if !v.outlasted {
+		a.c.noteService(ctx, e, v.err)
+	}
 	unlocks := cl.req.method == http.MethodDelete && cl.op != opTxn // Unlock is retried like a read; the end of a reservation writes nothing
 	a.observer.attempted(a.count, e.addr, v.err == nil && (cl.write || unlocks))
 	if v.err == nil {
@@ -207,6 +210,9 @@ func (c *Client) attempt(ctx context.Context, cl *call, e *endpoint, otherNodes 
 	if cl.isTxn {
 		began := e.txns.begin()
 		defer func() { e.txns.end(began, !v.retry && v.outcome != api.Unknown) }()
+	}
+	if cl.computes {
+		defer cl.noteOutlasted(time.Now(), &v)
 	}
 	resp, sent, err := c.exchange(ctx, cl, e, otherNodes)
 	return c.judge(ctx, cl, e, resp, sent, err)

@@ -150,10 +150,10 @@ func readOnce(body io.Reader) bool {
 	return body != nil && !isJSON
 }
 
-// changesCluster reports whether a request of stream is a write. Backups use POST, but only read.
+// changesCluster reports whether a request of stream is a write. Backups and filtered listings use POST, but only read.
 func changesCluster(method, target string) bool {
 	path, _, _ := strings.Cut(target, "?")
-	return method != http.MethodGet && path != api.PathBackup && path != api.PathChanges
+	return method != http.MethodGet && path != api.PathBackup && path != api.PathChanges && path != api.PathList
 }
 
 // stream sends a request without a time limit to a node that responds. With a body that may be a pipe, it is not repeated. If any attempt
@@ -299,9 +299,10 @@ func newStreamRequest(ctx context.Context, method, target string, source *caller
 		return nil, err
 	}
 	req.Header.Set("Accept-Encoding", "identity")
-	switch {
-	case method == http.MethodGet: // an export
+	if method == http.MethodGet || req.URL.Path == api.PathList { // an export or a listing
 		req.Header.Set(api.HeaderAccept, api.TypeNDJSON)
+	}
+	switch {
 	case readOnce(source.r):
 		req.Header.Set(api.HeaderContentType, api.TypeBackup)
 		req.Header.Set("Expect", "100-continue") // a refusal would be lost if the node closed the connection while the body is sent

@@ -107,6 +107,12 @@ type Config struct {
 	// retry without a limit. OnOutage must not block, and must be safe for concurrent use.
 	OnOutage func(err error)
 
+	// OnMisfits is called if the result of a listing, a query or a total lacks records that might match, but have a field that does not fit
+	// its type. List and Query call it once, with the sum of their pages, when the loop over them ends in any way. It runs on the caller's
+	// goroutine, and must be safe for concurrent use. The default writes a warning to the default logger of log/slog, but not for the same
+	// key again within a minute.
+	OnMisfits func(api.Misfits)
+
 	// Network replaces the client's sockets in ringkv's own tests. Programs leave it nil.
 	Network network.Sockets
 }
@@ -119,6 +125,9 @@ func (cfg Config) withDefaults() Config {
 	cfg.ReadTimeout = cmp.Or(cfg.ReadTimeout, 3*time.Second)
 	cfg.WriteTimeout = cmp.Or(cfg.WriteTimeout, 15*time.Second)
 	cfg.RefreshInterval = cmp.Or(cfg.RefreshInterval, 5*time.Second)
+	if cfg.OnMisfits == nil {
+		cfg.OnMisfits = new(misfitLog).warn
+	}
 	return cfg
 }
 

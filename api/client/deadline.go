@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strconv"
 	"time"
@@ -36,6 +37,16 @@ func (cl *call) retryContext(ctx context.Context) (context.Context, context.Canc
 		return ctx, func() {}
 	}
 	return context.WithDeadline(ctx, deadline.Add(-cl.reserve*3/2))
+}
+
+// noteOutlasted ends a call whose node has given up after at least nine tenths of its time. Another attempt would do the same work again,
+// and the refusal does not show an outage.
+func (cl *call) noteOutlasted(began time.Time, v *attemptResult) {
+	gaveUp := isAnswer(v.err) && (errors.Is(v.err, ErrUnavailable) || errors.Is(v.err, ErrOverloaded))
+	if gaveUp && time.Since(began) >= cl.req.finishBy.Sub(began)*9/10 {
+		v.outlasted, v.retry = true, false
+		v.err = withCause(v.err, context.DeadlineExceeded)
+	}
 }
 
 // appendTimeout appends the value of api.HeaderTimeoutMs. Transports call it last, since a new connection takes time.

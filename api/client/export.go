@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 
 	"github.com/ringkv/ringkv/api"
 )
@@ -50,6 +49,7 @@ type export struct {
 	count    int
 	last     []byte // the last line that was written
 	writeErr error
+	misfits  api.Misfits // from the end of the stream
 }
 
 // run writes all lines but the one at the end.
@@ -90,11 +90,15 @@ func (e *export) readFrom(ctx context.Context, node *endpoint) (retry bool, err 
 		node.markFailed()
 		return true, &unreachableError{err}
 	}
-	target, err := e.target()
+	req, err := e.request()
 	if err != nil {
 		return false, err
 	}
-	resp, err := e.c.streamWith(ctx, node, http.MethodGet, target, nil)
+	var body io.Reader
+	if req.body != nil {
+		body = jsonBody{bytes.NewReader(req.body)}
+	}
+	resp, err := e.c.streamWith(ctx, node, req.method, req.target, body)
 	if err != nil {
 		return isTemporary(err), err
 	}
@@ -106,20 +110,20 @@ func (e *export) readFrom(ctx context.Context, node *endpoint) (retry bool, err 
 	return false, nil
 }
 
-// target returns the request for the keys behind the last one.
-func (e *export) target() (string, error) {
-	query := e.list.query()
-	if e.c.space != "" && e.list.Prefix == string(e.c.space) && e.list.Start == "" {
-		query.Set(api.QueryStart, e.c.space.full("\x00")) // behind the key that is the prefix alone
+// request returns the request for the keys behind the last one.
+func (e *export) request() (request, error) {
+	rest := e.list
+	if e.c.space != "" && rest.Prefix == string(e.c.space) && rest.Start == "" {
+		rest.Start = e.c.space.start("", "")
 	}
 	if e.last != nil {
 		var it api.Item
 		if err := it.UnmarshalJSON(e.last); err != nil {
-			return "", malformed(err)
+			return request{}, malformed(err)
 		}
-		query.Set(api.QueryStart, e.c.space.full(string(it.Key)+"\x00"))
+		rest.Start = e.c.space.full(string(it.Key) + "\x00")
 	}
-	return api.PathKV + "?" + query.Encode(), nil
+	return rest.request(0, "")
 }
 
 // copyLines copies whole lines from a stream to w, without the last one, which must have their number.
@@ -131,16 +135,17 @@ func (e *export) copyLines(r io.Reader, node *endpoint) error {
 		node.markAlive()
 		lines := s.Bytes()
 		last := lastLine(lines)
-		end, isEnd := endOfStream(last)
-		if isEnd {
+		end := endOfStream(last)
+		if end != nil {
+			e.misfits = end.Misfits
 			lines = lines[:len(lines)-len(last)]
 		}
 		written, err := e.write(lines)
-		if count += written; err != nil || isEnd && end == count {
+		if count += written; err != nil || end != nil && end.Count == count {
 			return err
 		}
-		if isEnd {
-			return fmt.Errorf("%w: %d lines, but the last one says %d", errMalformed, count, end)
+		if end != nil {
+			return fmt.Errorf("%w: %d lines, but the last one says %d", errMalformed, count, end.Count)
 		}
 	}
 	if errors.Is(s.Err(), bufio.ErrTooLong) {
@@ -198,14 +203,11 @@ func (e *export) shortened(lines []byte) ([]byte, error) {
 	return short, nil
 }
 
-// endOfStream returns the number in the last line of a stream. ok says that line is the last one: items begin with their key.
-func endOfStream(line []byte) (count int, ok bool) {
-	if !bytes.HasPrefix(line, []byte(`{"end":`)) {
-		return 0, false
-	}
+// endOfStream decodes the last line of a stream. It returns nil for another line: items begin with their key.
+func endOfStream(line []byte) *api.StreamEnd {
 	var l api.StreamLine
-	if err := l.UnmarshalJSON(line); err != nil || l.End == nil {
-		return 0, false
+	if !bytes.HasPrefix(line, []byte(`{"end":`)) || l.UnmarshalJSON(line) != nil {
+		return nil
 	}
-	return l.End.Count, true
+	return l.End
 }

@@ -123,6 +123,10 @@ var steps = map[string]step{
 		_, _, err := c.QueryPage(ctx, "none", client.QueryOptions{Timeout: time.Minute})
 		return expect(err, api.ErrIndexNotFound)
 	}},
+	"Totals": {call: func(ctx context.Context, c *client.Client) error {
+		_, err := c.Totals(ctx, client.TotalsOptions{Prefix: "k"})
+		return err
+	}},
 	"Count":        {call: func(ctx context.Context, c *client.Client) error { _, err := c.Count(ctx, "k"); return err }},
 	"DeletePrefix": {call: func(ctx context.Context, c *client.Client) error { _, err := c.DeletePrefix(ctx, "k"); return err }},
 	"ListDeletable": {call: func(ctx context.Context, c *client.Client) error {

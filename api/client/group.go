@@ -125,7 +125,7 @@ func (c *Client) Workers(ctx context.Context, g Group) (_ int, err error) {
 	if err := checkFolder("the prefix of the positions", g.Positions); err != nil {
 		return 0, &Error{Op: op, Key: g.Positions, Err: err}
 	}
-	return c.Count(ctx, g.Positions+workersFolder)
+	return c.countByListing(ctx, g.Positions+workersFolder) // the keys are few, and a total could delay their writers
 }
 
 func checkJournalName(name string) error {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -191,9 +192,9 @@ func counterOf(item Item) (int64, error) {
 // journal may have been replaced while the caller paused. more says that there is another page.
 func (r *journalReader) list(ctx context.Context) (entries []Entry, more bool, err error) {
 	keys := entryRange(r.c.space.full(r.key), r.at.Number)
-	opts := ListOptions{Prefix: keys.Prefix, Start: keys.Start, End: keys.End, PageSize: r.pageSize}
+	opts := ListOptions{Prefix: keys.Prefix, Start: keys.Start, End: keys.End}
 	for cursor := ""; ; {
-		page, err := fetchPage(ctx, r.c, getCall("list", opts.target(0, cursor)))
+		page, err := fetchPage(ctx, r.c, getCall("list", opts.target(cmp.Or(r.pageSize, defaultPageSize), cursor)))
 		if err != nil {
 			return nil, false, err
 		}

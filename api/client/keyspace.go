@@ -14,9 +14,12 @@ import (
 // WithPrefix returns a client that is confined to the keys and locks that begin with prefix, and names them without it: in calls, listings,
 // watches, transactions, exports and errors. Its idempotency keys are its own too. If c has a prefix, the new one follows it.
 //
-// It refuses, with ErrInvalid, all that concerns other keys or manages the cluster: backups, tokens, health, changes of nodes and of
-// indexes. It can query the indexes within its prefix. It guards against mistakes; only an access token for the prefix guards against the
-// program itself.
+// It refuses, with ErrInvalid, all that concerns other keys or manages the cluster: backups, tokens, health and changes of nodes. It guards
+// against mistakes; only an access token for the prefix guards against the program itself.
+//
+// The indexes that it creates, lists and drops are its own: clients with other prefixes can use the same names. Such a name has at most 51
+// characters, because the cluster knows it with a suffix. Without an own index of a name, queries and totals use the cluster's, if that
+// lies within the prefix. They then stay with that one, even if another program creates an own index for this prefix.
 //
 // An empty prefix would confine nothing, so every call of that client fails with ErrInvalid. If a prefix is optional, use c itself
 // when there is none.
@@ -50,6 +53,14 @@ func (s keySpace) bound(key string) string {
 	return s.full(key)
 }
 
+// start returns the full first key of a range. It lies behind the key that is the prefix of s alone.
+func (s keySpace) start(prefix, start string) string {
+	if s != "" && prefix == "" && start == "" {
+		return s.full("\x00")
+	}
+	return s.bound(start)
+}
+
 // short returns the caller's name of a key or lock, "" if it lies outside.
 func (s keySpace) short(full []byte) string {
 	if len(full) < len(s) || string(full[:len(s)]) != string(s) {
@@ -75,12 +86,12 @@ func (s keySpace) permits(target string) error {
 		return nil
 	}
 	path, _, _ := strings.Cut(target, "?")
-	for _, open := range [...]string{api.PathKV, api.PathTxn, api.PathLocks, api.PathReservations, api.PathRing} {
+	for _, open := range [...]string{api.PathKV, api.PathTxn, api.PathLocks, api.PathReservations, api.PathRing, api.PathIndexes} {
 		if path == open || strings.HasPrefix(path, open+"/") {
 			return nil
 		}
 	}
-	if path == api.PathCluster || path == api.PathGroups || isQueryPath(path) {
+	if path == api.PathCluster || path == api.PathGroups || path == api.PathList || path == api.PathTotals {
 		return nil
 	}
 	return fmt.Errorf("%w: the call reaches beyond the client's prefix: use the client that WithPrefix was called on", api.ErrInvalid)
@@ -159,11 +170,20 @@ func (s keySpace) shortenProblem(p *api.Problem) {
 	switch {
 	case len(p.Failed) > 0:
 		p.Detail = (&api.TxnFailedError{Failed: p.Failed}).Error()
+	case p.Misfits.Count > 0:
+		p.Misfits = s.misfits(p.Misfits)
+		p.Detail = (&api.MisfitsError{Misfits: p.Misfits}).Error()
 	case p.Code == api.CodeForbidden:
 		p.Detail = s.shortenAfter(p.Detail, " for ")
 	case p.Code == api.CodeInvalid:
 		p.Detail = s.shortenAfter(p.Detail, " did you mean ")
 	}
+}
+
+// misfits returns m with the caller's name of its key.
+func (s keySpace) misfits(m api.Misfits) api.Misfits {
+	m.Key = s.short([]byte(m.Key))
+	return m
 }
 
 // shortenAfter shortens the quoted name that follows these words in the text of a node.

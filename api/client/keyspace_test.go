@@ -43,7 +43,7 @@ func keysOf(t *testing.T, c *client.Client, opts client.ListOptions) string {
 func TestPrefixInListings(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		_, all, app := confined(t)
-		for opts, want := range map[client.ListOptions]string{
+		for opts, want := range map[*client.ListOptions]string{
 			{}:                           "a b/1 b/2",
 			{PageSize: 1}:                "a b/1 b/2",
 			{PageSize: 1, Reverse: true}: "b/2 b/1 a",
@@ -53,7 +53,7 @@ func TestPrefixInListings(t *testing.T) {
 			{End: "b/2"}:                 "a b/1",
 			{Delimiter: "/"}:             "a b/",
 		} {
-			if got := keysOf(t, app, opts); got != want {
+			if got := keysOf(t, app, *opts); got != want {
 				t.Errorf("%+v: %q, want %q", opts, got, want)
 			}
 		}

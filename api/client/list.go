@@ -1,12 +1,12 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"iter"
+	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -35,12 +35,21 @@ type ListOptions struct {
 	// the range by 200 ms, or up to 2 s between distant nodes. A node cuts a long listing whose caller takes no items for a minute. A cluster
 	// that is being upgraded may refuse it.
 	Snapshot bool
+
+	// Where selects only the records for which all of its up to 16 filters hold. The nodes apply them. It excludes Delimiter. A cluster that
+	// is being upgraded may refuse it.
+	Where []Filter
+	// OnMisfits says what happens if a record might match, but has a field that does not fit its type. By default the result lacks the
+	// record, and Config.OnMisfits is called. With api.MisfitsFail, the call ends with ErrMisfits.
+	OnMisfits api.OnMisfits
 }
 
 // defaultPageSize is the number of items for each request of a listing or a query.
 const defaultPageSize = 500
 
 var errNegativeLimit = &api.InvalidError{Where: "Limit", Detail: "is negative: give 0 for no limit"}
+
+var errPageSize = &api.InvalidError{Where: "PageSize", Detail: fmt.Sprintf("must be from 1 to %d, or 0 for the default", api.MaxListLimit)}
 
 // errFolded is returned for an item that stands for several keys where a key is needed.
 var errFolded = &api.InvalidError{Where: "item", Detail: "stands for all keys that begin so: list them without Delimiter"}
@@ -50,60 +59,95 @@ var errFolded = &api.InvalidError{Where: "item", Detail: "stands for all keys th
 // An error is the last element; to continue after it, call List with Start behind the last key, or, in reverse, with End at the last
 // key.
 //
-// Errors: *Error; ErrInvalid for a bound that lacks the prefix, or a Start above End.
+// Errors: *Error; ErrInvalid for a bound that lacks the prefix, or a Start above End; ErrMisfits.
 func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
-		left, cursor, full := opts.Limit, "", opts
-		full.Prefix, full.Start, full.End = c.space.full(opts.Prefix), c.space.bound(opts.Start), c.space.bound(opts.End)
-		for {
-			items, next, err := c.listPage(ctx, &opts, full.target(left, cursor))
-			if err != nil {
-				yield(Item{}, err)
-				return
-			}
-			if opts.Snapshot && next != "" && (left <= 0 || len(items) < left) { // the next page would have another moment
-				if err := c.listStream(ctx, opts.Prefix, &full, yield); err != nil {
-					yield(Item{}, err)
-				}
-				return
-			}
-			for _, item := range items {
-				if !yield(item, nil) {
-					return
-				}
-				if left--; left == 0 {
-					return
-				}
-			}
-			if next == "" {
-				return
-			}
-			cursor = next
+		var misfits api.Misfits
+		defer c.reportMisfits(&misfits)
+		if err := c.list(ctx, &opts, &misfits, yield); err != nil {
+			yield(Item{}, err)
 		}
 	}
 }
 
-// listPage reads the page at target, and returns the cursor of the next one. It is one call for the hook. Errors: *Error.
-func (c *Client) listPage(ctx context.Context, opts *ListOptions, target string) (_ []Item, next string, err error) {
+// list yields the items of List, and adds up the misfits of its pages.
+func (c *Client) list(ctx context.Context, opts *ListOptions, misfits *api.Misfits, yield func(Item, error) bool) error {
+	for left, cursor := opts.Limit, ""; ; {
+		page, err := c.listPage(ctx, opts, left, cursor)
+		if err != nil {
+			return err
+		}
+		misfits.Add(page.misfits)
+		if opts.Snapshot && page.next != "" && (left <= 0 || len(page.items) < left) { // the next page would have another moment
+			return c.listStream(ctx, opts, misfits, yield)
+		}
+		for _, item := range page.items {
+			if left--; !yield(item, nil) || left == 0 {
+				return nil
+			}
+		}
+		if page.next == "" {
+			return nil
+		}
+		cursor = page.next
+	}
+}
+
+// listedPage is a page of a listing or a query, with the keys as the caller names them.
+type listedPage struct {
+	items   []Item
+	next    string // the cursor of the next page; "" after the last one
+	misfits api.Misfits
+}
+
+// listPage reads the page at cursor. left is the number of items still wanted, 0 or less for all. It is one call for the hook.
+// Errors: *Error.
+func (c *Client) listPage(ctx context.Context, opts *ListOptions, left int, cursor string) (_ listedPage, err error) {
 	ctx, o := c.observe(ctx, "list", opts.Prefix)
 	defer o.end(&err)
-	if opts.Limit < 0 {
-		return nil, "", &Error{Op: "list", Err: errNegativeLimit}
+	full := opts.within(c.space)
+	req, err := full.pageRequest(left, cursor)
+	if err != nil {
+		return listedPage{}, &Error{Op: "list", Err: err}
 	}
-	cl := getCall("list", target)
-	if opts.Snapshot { // the node may look for a moment until its own timeout, and another node would begin anew
+	cl := &call{op: "list", timed: opts.isFiltered(), req: req}
+	if opts.Snapshot || opts.isFiltered() { // the node may look for a moment or for matches for long, and another node would begin anew
 		cl.minTimeout = c.cfg.WriteTimeout
 	}
 	page, err := fetchPage(ctx, c, cl)
-	if err != nil {
-		return nil, "", err
+	if err != nil && opts.isFiltered() {
+		err = explainOldNode(err)
 	}
-	items, err := opts.listed(&page.ListPage, c.space)
-	return items, page.NextCursor, err
+	if err != nil {
+		return listedPage{}, err
+	}
+	return opts.listed(&page.ListPage, c.space)
 }
 
-// listed returns the items and the folded keys of a page in the order of the listing. Error: *Error.
-func (o *ListOptions) listed(page *api.ListPage, space keySpace) ([]Item, error) {
+// isFiltered reports whether the listing needs POST /v1/list, which nodes of 0.9.0 lack.
+func (o *ListOptions) isFiltered() bool { return len(o.Where) > 0 || o.OnMisfits != "" }
+
+// within returns o with the keys as the cluster names them.
+func (o *ListOptions) within(space keySpace) ListOptions {
+	full := *o
+	full.Prefix, full.Start, full.End = space.full(o.Prefix), space.bound(o.Start), space.bound(o.End)
+	if o.isFiltered() { // the key that is the prefix alone must not count as a misfit
+		full.Start = space.start(o.Prefix, o.Start)
+	}
+	return full
+}
+
+// listed converts a page. Error: *Error.
+func (o *ListOptions) listed(page *api.ListPage, space keySpace) (listedPage, error) {
+	items, err := o.items(page, space)
+	if err != nil {
+		return listedPage{}, err
+	}
+	return listedPage{items, page.NextCursor, space.misfits(page.Misfits)}, nil
+}
+
+// items returns the items and the folded keys of a page in the order of the listing. Error: *Error.
+func (o *ListOptions) items(page *api.ListPage, space keySpace) ([]Item, error) {
 	items := make([]Item, 0, len(page.Items)+len(page.Prefixes)+len(page.PrefixesB64))
 	for i := range page.Items {
 		it := &page.Items[i]
@@ -151,10 +195,12 @@ func (o *ListOptions) item(key string, it *api.Item) Item {
 	return item
 }
 
-// target returns the request for the page at cursor. left is the number of items still wanted, 0 or less for all.
-func (o *ListOptions) target(left int, cursor string) string {
+// pageRequest returns the request for the page at cursor. left is the number of items still wanted, 0 or less for all.
+func (o *ListOptions) pageRequest(left int, cursor string) (request, error) {
 	size := o.PageSize
 	switch {
+	case o.Limit < 0:
+		return request{}, errNegativeLimit
 	case o.Snapshot:
 		size = api.MaxListLimit
 	case size == 0:
@@ -163,12 +209,50 @@ func (o *ListOptions) target(left int, cursor string) string {
 	if left > 0 {
 		size = min(size, left)
 	}
+	return o.request(size, cursor)
+}
+
+// request returns the request for up to limit items at cursor. A limit of 0 is for a stream.
+func (o *ListOptions) request(limit int, cursor string) (request, error) {
+	if o.isFiltered() {
+		return o.filteredRequest(limit, cursor)
+	}
+	return request{method: http.MethodGet, target: o.target(limit, cursor)}, nil
+}
+
+// target is request for a listing without a filter.
+func (o *ListOptions) target(limit int, cursor string) string {
 	query := url.Values{api.QueryCursor: {cursor}}
 	if cursor == "" {
 		query = o.query()
 	}
-	query.Set(api.QueryLimit, strconv.Itoa(size))
+	if limit != 0 {
+		query.Set(api.QueryLimit, strconv.Itoa(limit))
+	}
 	return api.PathKV + "?" + query.Encode()
+}
+
+func (o *ListOptions) filteredRequest(limit int, cursor string) (request, error) {
+	switch {
+	case limit < 0 || limit > api.MaxListLimit:
+		return request{}, errPageSize
+	case len(o.Where) > 0 && o.Delimiter != "":
+		return request{}, &api.InvalidError{Where: "Where", Detail: "cannot be combined with Delimiter, because a folded key has no fields"}
+	}
+	where, err := encodeFilters(o.Where, o.OnMisfits)
+	if err != nil {
+		return request{}, err
+	}
+	r := api.ListRequest{Limit: limit, Cursor: cursor, Where: where, OnMisfits: o.OnMisfits}
+	if cursor == "" {
+		r.Prefix, r.Start, r.End, r.Delimiter = o.Prefix, o.Start, o.End, o.Delimiter
+		r.Reverse, r.KeysOnly = o.Reverse, o.KeysOnly
+	}
+	if o.Snapshot {
+		r.Consistency = api.Snapshot
+	}
+	body, err := json.Marshal(r)
+	return request{method: http.MethodPost, target: api.PathList, body: body}, err
 }
 
 // query returns the parameters of a listing, without a limit.
@@ -191,42 +275,4 @@ func (o *ListOptions) query() url.Values {
 		query.Set(api.QueryConsistency, string(api.Snapshot))
 	}
 	return query
-}
-
-// errEnough ends a stream whose caller wants no more items.
-var errEnough = errors.New("no more items are wanted")
-
-// listStream is List by one stream. full has the keys as the cluster names them. For the hook, the call ends when the first items arrive.
-func (c *Client) listStream(ctx context.Context, prefix string, full *ListOptions, yield func(Item, error) bool) (err error) {
-	ctx, o := c.observe(ctx, "list", prefix)
-	defer o.end(&err)
-	e := &export{c: c, op: "list", list: *full, w: &itemWriter{full, yield, full.Limit, o}}
-	if err := e.run(ctx); !errors.Is(err, errEnough) {
-		return err
-	}
-	return nil
-}
-
-// itemWriter yields the items of whole lines. left is the number still wanted, 0 or less for all.
-type itemWriter struct {
-	opts  *ListOptions
-	yield func(Item, error) bool
-	left  int
-
-	observer *observer
-}
-
-func (w *itemWriter) Write(lines []byte) (int, error) {
-	w.observer.succeed()
-	for line := range bytes.Lines(lines) {
-		var it api.Item
-		if err := it.UnmarshalJSON(line); err != nil {
-			return 0, &Error{Op: "list", Err: malformed(err)}
-		}
-		it.Value = bytes.Clone(it.Value)
-		if w.left--; !w.yield(w.opts.item(string(it.Key), &it), nil) || w.left == 0 {
-			return 0, errEnough
-		}
-	}
-	return len(lines), nil
 }

@@ -11,20 +11,6 @@ import (
 	"github.com/ringkv/ringkv/internal/keyformat"
 )
 
-// Count returns the number of keys with a prefix, which may be empty. Like a listing, it is not a snapshot. Errors: *Error.
-func (c *Client) Count(ctx context.Context, prefix string) (_ int, err error) {
-	ctx, o := c.observe(ctx, "count", prefix)
-	defer o.end(&err)
-	n := 0
-	for _, err := range c.List(ctx, ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit}) {
-		if err != nil {
-			return 0, err
-		}
-		n++
-	}
-	return n, nil
-}
-
 // DeletePrefix deletes all keys with a prefix, and returns how many it has deleted. It is not atomic: after an error, some keys are
 // deleted and others not. A key that somebody writes meanwhile may stay. The prefix must not be empty, so that a variable without a value
 // does not delete everything.

@@ -276,13 +276,6 @@ func TestClientWithAPrefixQueriesOnlyWithinIt(t *testing.T) {
 				t.Errorf("%s with the prefix %q: %q, %v; want %q", tc.index, tc.prefix, got, err, tc.want)
 			}
 		}
-		errs := callsOfIndexes(t.Context(), c.WithPrefix("orders/"), "query")
-		_, errs["Indexes"] = c.WithPrefix("orders/").Indexes(t.Context())
-		for call, err := range errs {
-			if errors.Is(err, client.ErrInvalid) == (call == "QueryPage") {
-				t.Errorf("%s: %v", call, err)
-			}
-		}
 	})
 }
 

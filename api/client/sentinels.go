@@ -66,12 +66,15 @@ var (
 	// keys again, and start a new watch.
 	ErrCursorTooOld = api.ErrCursorTooOld
 
-	// ErrIndexNotFound is returned by a query when no index has the name, and by CreateIndex when the index is dropped during its wait.
+	// ErrIndexNotFound is returned by a query or a total when no index has the name, and by CreateIndex when the index is dropped during its wait.
 	ErrIndexNotFound = api.ErrIndexNotFound
 	// ErrIndexExists is returned by CreateIndex when the name belongs to an index with another definition.
 	ErrIndexExists = api.ErrIndexExists
-	// ErrIndexBuilding is returned by a query when the index was still being built at its timeout.
+	// ErrIndexBuilding is returned by a query or a total when the index was still being built at its timeout.
 	ErrIndexBuilding = api.ErrIndexBuilding
+	// ErrMisfits is returned when a record might match, but has a field that does not fit its type: by a total unless it has
+	// api.MisfitsReport, and by a listing or a query with api.MisfitsFail. The error also matches a *MisfitsError.
+	ErrMisfits = api.ErrMisfits
 
 	// ErrInvalid is returned for a malformed request, mostly as an *InvalidError. Do not retry it.
 	ErrInvalid = api.ErrInvalid
@@ -134,6 +137,8 @@ type (
 	LockHeldError = api.LockHeldError
 	// KeyReusedError is an ErrKeyReused with the status of the earlier request.
 	KeyReusedError = api.KeyReusedError
+	// MisfitsError is an ErrMisfits with the number of records, and the key of one.
+	MisfitsError = api.MisfitsError
 	// InvalidError is an ErrInvalid with the place and the reason.
 	InvalidError = api.InvalidError
 	// LimitError is an ErrTooLarge with the limit.

@@ -40,14 +40,14 @@ func TestSnapshotIsOnePageOrOneStream(t *testing.T) {
 			}
 			return false
 		})
-		for opts, requests := range map[client.ListOptions]int32{
+		for opts, requests := range map[*client.ListOptions]int32{
 			{}: 2, {Limit: 1000}: 1, {Limit: 1050, Reverse: true, KeysOnly: true}: 2, {Prefix: "k2"}: 1, {Start: "k10", End: "k99"}: 2,
 		} {
-			want := list(opts)
+			want := list(*opts)
 			snapshots.Store(0)
 			cursors.Store(0)
 			opts.Snapshot = true
-			if got := list(opts); !slices.Equal(got, want) || snapshots.Load() != requests || cursors.Load() > 0 {
+			if got := list(*opts); !slices.Equal(got, want) || snapshots.Load() != requests || cursors.Load() > 0 {
 				t.Errorf("%+v: %d items, want %d; %d snapshots, %d cursors", opts, len(got), len(want), snapshots.Load(), cursors.Load())
 			}
 		}

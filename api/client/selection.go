@@ -1,0 +1,140 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/fieldindex"
+)
+
+// selection is the range of an index that a query or a total reads.
+//
+// In JSON a time is a string, so a text field would compare its spelling, and silently select the wrong records. The client does not know
+// the fields of an index. So it sends a time as a bound that only a field of type time accepts: see timeBound.
+type selection struct {
+	equal      []any
+	start, end any
+}
+
+// encode returns the query for the range. Error: ErrInvalid.
+func (s selection) encode() (q api.IndexQuery, err error) {
+	operand := func(where string, v any) json.RawMessage {
+		text, invalid := encodeOperand(where, v)
+		err = cmp.Or(err, invalid)
+		return text
+	}
+	bound := func(where string, v any) json.RawMessage {
+		if v == nil {
+			return nil
+		}
+		text := operand(where, v)
+		if t, ok := asTime(v); ok {
+			return timeBound(t)
+		}
+		return text
+	}
+	for i, v := range s.equal {
+		q.Equal = append(q.Equal, operand(fmt.Sprintf("Equal[%d]", i), v))
+	}
+	q.Start = bound("Start", s.start)
+	q.End = bound("End", s.end)
+	return q, err
+}
+
+// timeBound returns the JSON of t with zeros at the end of its fraction. They leave the instant unchanged, but make the string too long to
+// bound a text. It keeps the zone, in which the year has four digits.
+func timeBound(t time.Time) json.RawMessage {
+	zeros := strings.Repeat("0", fieldindex.OrderedTextBytes)
+	return json.RawMessage(`"` + t.Format("2006-01-02T15:04:05.000000000") + zeros + t.Format("Z07:00") + `"`)
+}
+
+func asTime(v any) (time.Time, bool) {
+	if p, ok := v.(*time.Time); ok && p != nil {
+		return *p, true
+	}
+	t, ok := v.(time.Time)
+	return t, ok
+}
+
+// checkEqualTimes checks that each time in equal meets a field of type time. It asks for an empty range there, which reads no record.
+// encoded has the JSON of equal. Errors: those of a query.
+func (s selection) checkEqualTimes(ctx context.Context, c *Client, op, index string, encoded []json.RawMessage) error {
+	for i, v := range s.equal {
+		t, ok := asTime(v)
+		if !ok {
+			continue
+		}
+		empty := api.IndexQuery{Equal: encoded[:i], Start: timeBound(t), End: timeBound(t), Limit: 1}
+		_, err := post[itemPage](ctx, c, &call{op: op, timed: true, waitsOut: api.CodeIndexBuilding}, queryTarget(index), empty)
+		if isRefusedAt(err, "/start") {
+			return noTimeField(op, fmt.Sprintf("Equal[%d]", i), i)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// explain replaces a node's refusal of a timeBound, which would be about a text that the caller has not given.
+func (s selection) explain(op string, err error) error {
+	start, startIsTime := asTime(s.start)
+	end, endIsTime := asTime(s.end)
+	switch {
+	case startIsTime && endIsTime && start.After(end): // nodes refuse that at /start too
+		return err
+	case startIsTime && isRefusedAt(err, "/start"):
+		return noTimeField(op, "Start", len(s.equal))
+	case endIsTime && isRefusedAt(err, "/end"):
+		return noTimeField(op, "End", len(s.equal))
+	}
+	return err
+}
+
+// noTimeField returns the error for a time that is compared with a field of another type. field counts from 0.
+func noTimeField(op, where string, field int) error {
+	const detail = `is a time.Time, so field %d of the index must have the type time, and Equal needs a value for each field before it. ` +
+		`"ringkv index list" shows the fields. A field is text unless it was created with a type`
+	return &Error{Op: op, Err: &api.InvalidError{Where: where, Detail: fmt.Sprintf(detail, field+1)}}
+}
+
+// encodeOperand returns the JSON of a value with which a field is compared. where names it in errors.
+func encodeOperand(where string, v any) ([]byte, error) {
+	if detail := distortion(reflect.ValueOf(v)); detail != "" {
+		return nil, &api.InvalidError{Where: where, Detail: detail}
+	}
+	text, err := encodeJSON(v)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", where, err)
+	}
+	return text, nil
+}
+
+// distortion says why encoding/json would turn v into another value without an error. It returns "" if it would not.
+func distortion(v reflect.Value) string {
+	switch kind := v.Kind(); {
+	case kind == reflect.Invalid:
+		return ""
+	case (kind == reflect.Pointer || kind == reflect.Slice || kind == reflect.Map) && v.IsNil():
+		return fmt.Sprintf("is a nil %s: give a value, or an untyped nil, which is null in Equal and no bound in Start and End", v.Type())
+	case v.Type().Implements(reflect.TypeFor[json.Marshaler]()), v.Type().Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+		return ""
+	case kind == reflect.Pointer:
+		return distortion(v.Elem())
+	case kind == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8:
+		return "consists of bytes, which would become a string in base64: give a string, or JSON text as json.RawMessage"
+	case kind == reflect.String && !utf8.ValidString(v.String()):
+		return "is not UTF-8, so no JSON string equals it"
+	case v.Type() == reflect.TypeFor[json.Number]() && v.Len() == 0:
+		return "is an empty json.Number, which would become 0"
+	}
+	return ""
+}
