@@ -144,6 +144,10 @@ func (q *queries) redefine(rng *rand.Rand, slot int) api.Index {
 
 func (q *queries) create(ctx context.Context, c *worker, x api.Index) error {
 	began, acknowledged := q.Now(), q.history.Create(x)
+	x.Fields = slices.Clone(x.Fields)
+	for i := range x.Fields {
+		x.Fields[i].Optional = x.AllKeys // a sample of all keys may miss the records
+	}
 	err := c.CreateIndex(ctx, x)
 	if err == nil {
 		acknowledged()

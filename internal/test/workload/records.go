@@ -34,8 +34,12 @@ const (
 var valuesOfType = map[string][]string{
 	"text":    {`""`, `"a"`, `"\u0061"`, `"a\u0000"`, `"ab"`, `"é"`},
 	"number":  {`-1.5`, `0`, `2`, `10`, `1e1`, `9007199254740992`, `9007199254740993`},
-	"time":    {`"1969-12-31T23:59:59Z"`, `"2030-01-01T00:00:00Z"`, `"2030-01-01T02:00:00+02:00"`, `"2030-01-01T00:00:00.000000001Z"`},
+	"decimal": {`"-19.90"`, `-19.9`, `"0"`, `"1e1"`, `10`, `"9007199254740993"`},
 	"boolean": {`false`, `true`},
+	"time": {
+		`"1969-12-31T23:59:59Z"`, `"2030-01-01T00:00:00Z"`, `"2030-01-01T02:00:00+02:00"`, `"2030-01-01 01:00+0100"`,
+		`"2030-01-01T00:00:00.000000001Z"`,
+	},
 }
 
 // oddValues are absent, null, or misfits in most types.
@@ -44,6 +48,7 @@ var oddValues = []string{``, ``, `null`, `"7"`, `7`, `"2030-01-01T00:00:00"`, `[
 // recordFields are those of a record beside its ID, its shelf and its padding.
 var recordFields = []api.IndexField{
 	{Field: "/group", Type: "text"}, {Field: "/rank", Type: "number"}, {Field: "/due", Type: "time"}, {Field: "/open", Type: "boolean"},
+	{Field: "/price", Type: "decimal"},
 }
 
 // shelf is a few records that the clients write for a while. Afterwards they stay as they are.

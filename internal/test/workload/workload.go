@@ -44,8 +44,8 @@ var needs = map[Parts]struct {
 	Redis:     {feature.Oldest, []string{CountRedisWrites}},
 	Sale:      {feature.Oldest, nil}, // callers of Rush check CountOrders
 	Journals:  {feature.Oldest, []string{succeeded(journalTransfer), succeeded(entriesSnapshot)}},
-	Archiver:  {feature.Oldest, nil}, // ReadAll requires that it catches up
-	Queries:   {feature.Oldest, []string{succeeded(queryPage)}},
+	Archiver:  {feature.Oldest, nil},                            // ReadAll requires that it catches up
+	Queries:   {feature.Totals, []string{succeeded(queryPage)}}, // querycheck knows only its order of misfits
 }
 
 // Workload is the clients of one run. One goroutine calls its methods: Start, then Stop, ReadAll and Check in this order.

@@ -94,6 +94,12 @@ func TestHistories(t *testing.T) {
 		"a range has null":      {func(s *scene) { s.answer(below20, s.put("r/d", "null"), s.a) }, unmatched},
 		"misfits":               {func(s *scene) { s.answer(api.IndexQuery{Misfits: true}, s.put("r/d", `"7"`)) }, ""},
 		"null as a misfit":      {func(s *scene) { s.answer(api.IndexQuery{Misfits: true}, s.put("r/d", "null")) }, unmatched},
+		"a misfit sorts last":   {func(s *scene) { s.all(s.a, s.b, s.c, s.put("r/d", `"7"`)) }, ""},
+		"a misfit sorts first":  {func(s *scene) { s.all(s.put("r/d", `"7"`), s.a, s.b, s.c) }, disorder},
+		"a range has a misfit":  {func(s *scene) { s.answer(api.IndexQuery{Start: json.RawMessage("30")}, s.c, s.put("r/d", `"7"`)) }, unmatched},
+		"a misfit as null": {func(s *scene) {
+			s.answer(api.IndexQuery{Equal: []json.RawMessage{json.RawMessage("null")}}, s.put("r/d", `"7"`))
+		}, unmatched},
 		"a misfit is left out": {func(s *scene) {
 			s.put("r/d", `"7"`)
 			s.all(s.a, s.b, s.c)
@@ -229,9 +235,13 @@ func TestCheckCountsTheRecordsThatHadToAppear(t *testing.T) {
 func TestOrderOfEachType(t *testing.T) {
 	for kind, values := range map[string][]string{
 		"text":    {`null`, `""`, `"Z"`, `"a"`, `"a\u0000"`, `"\u0061b"`, `"é"`},
-		"number":  {`"1"`, `-1e3`, `-0.5`, `0`, `2`, `1e1`, `9007199254740992`, `9007199254740993`},
-		"time":    {`"2030-01-01T00:00:00"`, `"2030-01-01T01:00:00+02:00"`, `"2030-01-01T00:00:00Z"`, `"2030-01-01T00:00:00.000000001Z"`},
-		"boolean": {`1`, `false`, `true`},
+		"number":  {`null`, `-1e3`, `-0.5`, `0`, `2`, `1e1`, `9007199254740992`, `9007199254740993`, `"1"`},
+		"decimal": {`null`, `"-19.90"`, `2`, `"1e1"`, `11`, `"1/2"`},
+		"boolean": {`false`, `true`, `1`},
+		"time": {
+			`"2030-01-01T01:00:00+02:00"`, `"2030-01-01T00:00:00Z"`, `"2030-01-01T00:00:00.000000001Z"`, `"2030-01-01 01:01+0100"`,
+			`"2030-01-01T01:01:01+01"`, `"2030-01-01T00:00:00"`,
+		},
 	} {
 		var want []Item
 		for i, value := range values {

@@ -1,5 +1,5 @@
 // Package querycheck judges the pages of index queries against a history of writes. It has its own idea of the order of fields, and must
-// not import the packages that encode them.
+// not import the packages that encode them. That order is the one from feature level 18 on, in which an unfit field is not null.
 //
 // A value is possible during a page if its write began before the page ended, and no later write was acknowledged before the page began.
 // A write of unknown outcome stays possible for ever, unless a page shows its value: it then counts as acknowledged at the end of that

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"math/big"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -14,9 +15,18 @@ import (
 // Item is a record. Its Value is empty in the answer to a query for keys only.
 type Item struct{ Key, Value string }
 
-// field is the value of an indexed field. Numbers and booleans are exact rationals.
+// class is the first criterion of the order of fields.
+type class int
+
+const (
+	null class = iota
+	fitting
+	unfit
+)
+
+// field is the value of an indexed field. Numbers, decimals and booleans are exact rationals.
 type field struct {
-	present bool // false for null
+	class   class
 	text    string
 	number  *big.Rat
 	instant time.Time
@@ -24,44 +34,62 @@ type field struct {
 
 func compareFields(a, b field) int {
 	switch {
-	case !a.present && !b.present:
-		return 0
-	case !a.present:
-		return -1
-	case !b.present:
-		return 1
+	case a.class != b.class:
+		return cmp.Compare(a.class, b.class)
 	case a.number != nil:
 		return a.number.Cmp(b.number)
 	}
 	return cmp.Or(strings.Compare(a.text, b.text), a.instant.Compare(b.instant))
 }
 
-// parseField returns null, and false, for a value that does not fit the type.
-func parseField(kind string, value json.RawMessage) (_ field, fits bool) {
+var jsonNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)?$`)
+
+// parseField takes a JSON value, or nil for an absent one.
+func parseField(kind string, value json.RawMessage) field {
 	decoder := json.NewDecoder(strings.NewReader(string(value)))
 	decoder.UseNumber()
 	var decoded any
 	_ = decoder.Decode(&decoded) // an absent value stays nil
 	switch v := decoded.(type) {
 	case nil:
-		return field{}, true
+		return field{}
 	case json.Number:
-		if n, ok := new(big.Rat).SetString(string(v)); ok && kind == "number" {
-			return field{present: true, number: n}, true
+		if kind == "number" || kind == "decimal" {
+			return parseNumber(string(v))
 		}
 	case bool:
 		if kind == "boolean" {
-			return field{present: true, number: big.NewRat(map[bool]int64{true: 1}[v], 1)}, true
+			return field{class: fitting, number: big.NewRat(map[bool]int64{true: 1}[v], 1)}
 		}
 	case string:
-		if kind == "text" || kind == "" {
-			return field{present: true, text: v}, true
-		}
-		if t, err := time.Parse(time.RFC3339Nano, v); err == nil && kind == "time" {
-			return field{present: true, instant: t}, true
+		switch kind {
+		case "text", "":
+			return field{class: fitting, text: v}
+		case "decimal":
+			return parseNumber(v)
+		case "time":
+			return parseTime(v)
 		}
 	}
-	return field{}, false
+	return field{class: unfit}
+}
+
+func parseNumber(text string) field {
+	if n, ok := new(big.Rat).SetString(text); ok && jsonNumber.MatchString(text) {
+		return field{class: fitting, number: n}
+	}
+	return field{class: unfit}
+}
+
+func parseTime(text string) field {
+	for _, clock := range []string{"T15:04:05", "T15:04", " 15:04:05", " 15:04"} {
+		for _, zone := range []string{"Z07:00", "Z0700", "Z07"} {
+			if t, err := time.Parse(time.DateOnly+clock+zone, text); err == nil {
+				return field{class: fitting, instant: t}
+			}
+		}
+	}
+	return field{class: unfit}
 }
 
 // place is where a record is in an index.
@@ -74,11 +102,15 @@ type place struct {
 // placeOf takes values that are JSON objects or no JSON at all, and fields that name their members.
 func placeOf(x *api.Index, it Item) *place {
 	var members map[string]json.RawMessage
-	p := &place{key: it.Key, misfit: json.Unmarshal([]byte(it.Value), &members) != nil}
+	isJSON := json.Unmarshal([]byte(it.Value), &members) == nil
+	p := &place{key: it.Key}
 	for _, f := range x.Fields {
-		value, fits := parseField(f.Type, members[strings.TrimPrefix(f.Field, "/")])
+		value := field{class: unfit}
+		if isJSON {
+			value = parseField(f.Type, members[strings.TrimPrefix(f.Field, "/")])
+		}
 		p.fields = append(p.fields, value)
-		p.misfit = p.misfit || !fits
+		p.misfit = p.misfit || value.class == unfit
 	}
 	return p
 }
@@ -100,8 +132,8 @@ func newSelection(x *api.Index, q *api.IndexQuery) (_ *selection, valid bool) {
 			valid = valid && value == nil
 			return field{}
 		}
-		f, fits := parseField(x.Fields[i].Type, value)
-		valid = valid && fits
+		f := parseField(x.Fields[i].Type, value)
+		valid = valid && f.class != unfit
 		return f
 	}
 	for i, value := range q.Equal {
@@ -114,7 +146,7 @@ func newSelection(x *api.Index, q *api.IndexQuery) (_ *selection, valid bool) {
 
 // isInverted reports whether the start is above the end. Nodes refuse such a query, but those of 0.9.0 answer it with no records.
 func (s *selection) isInverted() bool {
-	return s.start.present && s.end.present && compareFields(s.start, s.end) > 0
+	return s.start.class == fitting && s.end.class == fitting && compareFields(s.start, s.end) > 0
 }
 
 func (s *selection) matches(p *place) bool {
@@ -126,11 +158,11 @@ func (s *selection) matches(p *place) bool {
 		return p.misfit
 	case slices.CompareFunc(p.fields[:n], s.equal, compareFields) != 0:
 		return false
-	case !s.start.present && !s.end.present:
+	case s.start.class == null && s.end.class == null:
 		return true
 	}
 	next := p.fields[n]
-	return next.present && compareFields(next, s.start) >= 0 && (!s.end.present || compareFields(next, s.end) < 0)
+	return next.class == fitting && compareFields(next, s.start) >= 0 && (s.end.class == null || compareFields(next, s.end) < 0)
 }
 
 // compare orders places as the pages of the query must.
