@@ -114,6 +114,11 @@ func SameDefinitions(a, b []Definition) bool {
 	return slices.EqualFunc(a, b, func(x, y Definition) bool { return x.Equal(&y) })
 }
 
+// HasDecimal reports whether a field has the type Decimal. A node from below feature.Totals cannot decode such a definition.
+func (d *Definition) HasDecimal() bool {
+	return slices.ContainsFunc(d.Fields, func(f Field) bool { return f.Type == Decimal })
+}
+
 // Covers reports whether a key is a record of the index.
 func (d *Definition) Covers(key []byte) bool { return bytes.HasPrefix(key, d.Prefix) }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
 	"github.com/ringkv/ringkv/cluster/backup/standby"
 	"github.com/ringkv/ringkv/cluster/requests/indexes"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -34,11 +35,18 @@ func (b *Taker) addIndexes(ctx context.Context, h *backupfile.Header) error {
 	return nil
 }
 
-// checkIndexes returns an error unless this build can create the indexes of a header.
-func checkIndexes(h *backupfile.Header) error {
+// checkIndexes returns an error unless this build can create the indexes of a header, in a cluster at a feature level.
+func checkIndexes(h *backupfile.Header, level feature.Level) error {
 	if err := indexes.Check(h.Indexes); err != nil {
 		const detail = `%w: this build cannot create its indexes (%v); use a newer one, or restore only the keys with --all-keys`
 		return fmt.Errorf(detail, ErrBadBackup, err)
+	}
+	for _, d := range h.Indexes {
+		if d.HasDecimal() && level < feature.Totals {
+			const detail = `%w: its index %s has a field of the type decimal, which needs feature level %d, and this cluster is at %d; ` +
+				`finish its upgrade with "ringkv upgrade finish", or restore only the keys with --all-keys`
+			return fmt.Errorf(detail, ErrBadBackup, d.Name, feature.Totals, level)
+		}
 	}
 	return nil
 }

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
@@ -41,16 +43,30 @@ func (r *scriptedRegistry) Revert(context.Context, uint64) error {
 }
 
 // restorerWithIndexes returns a Restorer of an empty cluster, and a backup whose header has definitions.
-func restorerWithIndexes(t *testing.T) (*Restorer, *scriptedRegistry, []byte) {
+func restorerWithIndexes(t *testing.T, definitions ...fieldindex.Definition) (*Restorer, *scriptedRegistry, []byte) {
 	t.Helper()
 	c := newMemoryCluster(t, 2)
 	r, registry := c.node(c).r, new(scriptedRegistry)
 	r.cfg.Indexes = registry
 	var file bytes.Buffer
-	w, err := backupfile.NewWriter(&file, backupfile.Header{ID: 1, Created: time.Now(), Indexes: []fieldindex.Definition{}})
+	w, err := backupfile.NewWriter(&file, backupfile.Header{ID: 1, Created: time.Now(), Indexes: append([]fieldindex.Definition{}, definitions...)})
 	c.must(err)
 	c.must(w.Close(0, nil))
 	return r, registry, file.Bytes()
+}
+
+func TestDecimalIndexIsRestoredFromItsLevel(t *testing.T) {
+	prices := fieldindex.Definition{Name: "prices", Fields: []fieldindex.Field{{Pointer: "/price", Type: fieldindex.Decimal}}}
+	r, registry, file := restorerWithIndexes(t, prices)
+	r.cfg.Level = func() feature.Level { return feature.Totals - 1 }
+	_, err := r.Restore(t.Context(), bytes.NewReader(file), RestoreOptions{})
+	if !errors.Is(err, ErrBadBackup) || !strings.Contains(err.Error(), "index prices has a field of the type decimal") || registry.replaced > 0 {
+		t.Errorf("below the level, the restore has stored its definitions %d times: %v", registry.replaced, err)
+	}
+	r, registry, file = restorerWithIndexes(t, prices)
+	if _, err := r.Restore(t.Context(), bytes.NewReader(file), RestoreOptions{}); err != nil || registry.replaced != 1 {
+		t.Errorf("at the level, the restore has stored its definitions %d times: %v", registry.replaced, err)
+	}
 }
 
 // A request stalls after its begin, until clients use the cluster again.

@@ -107,7 +107,7 @@ func (r *Restorer) Restore(ctx context.Context, body io.Reader, opts RestoreOpti
 		return Restored{}, badBackup(err)
 	}
 	defer file.Close()
-	if err := checkIndexes(&file.Header); err != nil {
+	if err := checkIndexes(&file.Header, r.cfg.Level()); err != nil {
 		return Restored{}, err
 	}
 	states, err := r.states(ctx, partitions)

@@ -213,7 +213,7 @@ func (s *Standby) checkHeader(h *backupfile.Header, first bool) error {
 	case !first && (!hasChanges(h) || len(h.Whole) > 0):
 		return fmt.Errorf("%w: it does not name the deleted keys; a later step must be a file of changes without whole partitions", ErrBadBackup)
 	}
-	return checkIndexes(h)
+	return checkIndexes(h, s.r.cfg.Level())
 }
 
 // id returns the ID of the standby.
