@@ -51,12 +51,12 @@ func TestQueries(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		s := newIndexServer(t).withOrders()
 		for members, want := range map[string]string{
-			`"equal":[]`:              "654321",
-			`"reverse":true`:          "123456",
+			`"equal":[]`:              "543216",
+			`"reverse":true`:          "612345",
 			`"equal":["a"]`:           "432",
 			`"equal":["a",1e2]`:       "2",
 			`"equal":["a",null]`:      "4",
-			`"equal":[null]`:          "65",
+			`"equal":[null]`:          "5",
 			`"end":"b"`:               "432",
 			`"equal":["a"],"end":100`: "3",
 			`"equal":["a"],"start":20,"reverse":true`: "23",
@@ -175,7 +175,7 @@ func TestCursorContinuesAtAnotherNode(t *testing.T) {
 		}
 		first, second := start("n1", "127.0.0.1"), start("n2", "127.0.0.2", "127.0.0.1:7946")
 		page := first.withOrders().page("", "x", `{"limit":2}`)
-		if got := second.numbers(`{"cursor":"` + page.NextCursor + `"}`); len(page.Items) != 2 || got != "4321" {
+		if got := second.numbers(`{"cursor":"` + page.NextCursor + `"}`); len(page.Items) != 2 || got != "3216" {
 			t.Errorf("%q after %+v", got, page.Items)
 		}
 	})

@@ -131,7 +131,7 @@ func TestBadDefinitionsCreateNothing(t *testing.T) {
 			{"x", with(strings.Repeat(`{"field":"/n"},`, 4) + `{"field":"/n"}`), 400, "/fields has 5 elements"},
 			{"x", with(`{"field":"/n"},{"field":"total"}`), 400, `/fields/1/field is not valid`},
 			{"x", with(`{"field":""}`), 400, `/fields/0/field is not valid`},
-			{"x", with(`{"field":"/n","type":"integer"}`), 400, `/fields/0/type is "integer"; use text, number, time or boolean`},
+			{"x", with(`{"field":"/n","type":"integer"}`), 400, `/fields/0/type is "integer"; use text, number, decimal, time or boolean`},
 			{"x", strings.Replace(bySeller, "a/", strings.Repeat("a", 1025), 1), 413, "/prefix"},
 			{"x", bySeller + strings.Repeat(" ", 16<<10), 413, "body"},
 		} {
