@@ -32,8 +32,9 @@ func TestFiles(t *testing.T) {
 			t.Errorf("nothing imports %s", name)
 		}
 	}
-	if size > 200_000 {
-		t.Errorf("all files together have %d bytes: at most 200,000 may be loaded", size)
+	const limit = 240_000
+	if size > limit {
+		t.Errorf("all files together have %d bytes: at most %d may be loaded", size, limit)
 	}
 }
 

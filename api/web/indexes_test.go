@@ -79,13 +79,20 @@ func (m *mock) query(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-func somePage(w http.ResponseWriter, _ *http.Request) {
-	items := []object{{"key": "stock/low", "value": "3"}, {"key": "stock/new", "value": `{"name":"","in_stock":"7"}`}}
+// somePage answers with 12 records. Their keys end in the cursor, so each page has new ones.
+func somePage(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	q, _ := api.DecodeIndexQuery(body) // answerQueries checks the requests
+	items := []object{{"key": "stock/low" + q.Cursor, "value": "3"}, {"key": "stock/new" + q.Cursor, "value": `{"name":"","in_stock":"7"}`}}
 	for i := range 10 {
 		value := fmt.Sprintf(`{"name":"Winter boots, size %d","in_stock":%d,"checked":"2026-12-20T13:55:02Z"}`, 36+i, 53*i)
-		items = append(items, object{"key": fmt.Sprint("stock/sku-", 8835+i), "value": value})
+		items = append(items, object{"key": fmt.Sprint("stock/sku-", 8835+i, q.Cursor), "value": value})
 	}
-	answer(w, object{"items": items, "next_cursor": "c"})
+	page := object{"items": items, "next_cursor": q.Cursor + "c"}
+	if len(q.Where) > 0 {
+		page["misfits"] = api.Misfits{Count: 3, Key: "stock/new"}
+	}
+	answer(w, page)
 }
 
 // answerQueries waits for the first page, and lets a function answer the following queries.

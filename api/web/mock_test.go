@@ -24,6 +24,8 @@ type mock struct {
 
 	// queries answers the queries of indexes. If it is nil, they get somePage.
 	queries http.HandlerFunc
+	// totals answers totals. If it is nil, they get someTotals.
+	totals http.HandlerFunc
 }
 
 // scene is a state of the cluster.
@@ -80,6 +82,8 @@ func (m *mock) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		m.plan(w, r, &s)
 	case api.PathIndexes:
 		s.listIndexes(w)
+	case api.PathTotals:
+		m.total(w, r)
 	case api.PathGroups:
 		s.listGroups(w)
 	case api.PathSelf:

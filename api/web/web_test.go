@@ -58,6 +58,9 @@ var visits = []visit{
 	{"query", "indexes", "indexes?index=stock", "records so far", nil, ""},
 	{"query-record", "indexes", "indexes?index=stock&key=stock/sku-8841", "Indented for reading", nil, ""},
 	{"query-range", "indexes", "indexes?index=stock", "records so far", nil, ""},
+	{"query-filter", "indexes", "indexes?index=stock", "records so far", nil, ""},
+	{"query-totals", "indexes", "indexes?index=stock", "records so far", nil, ""},
+	{"query-misfits", "indexes", "indexes?index=stock", "records so far", nil, ""},
 	{"query-long", "indexes", "indexes?index=" + longIndexName(0), "records so far", nil, ""},
 	{"misfits", "indexes", "indexes?index=stock&misfits=1", "records so far", nil, ""},
 	{"shortcuts", "ok", "now", "All is well.", nil, "?"},
@@ -92,11 +95,7 @@ func TestLooks(t *testing.T) {
 				orders(m.keys)
 			}
 			tab.UntilText(v.until)
-			if v.name == "query-range" {
-				fill(tab, `[aria-label="/name test"]`, "is null")
-				fill(tab, `[aria-label="/in_stock value"]`, "318")
-				fill(tab, `[aria-label="/checked test"]`, "is in a range")
-			}
+			fillInQuery(tab, v.name)
 			for _, name := range v.click {
 				tab.Click(name)
 				tab.Until("a dialog with the focus", `document.querySelector("dialog[open]")?.contains(document.activeElement)`)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/log"
@@ -198,6 +199,27 @@ func (tab *Tab) Click(name string) {
 		e.click();
 		return true; })()`
 	tab.Until("something to click with the name "+name, fmt.Sprintf(click, name))
+}
+
+// Download clicks a button, and returns the content of the file that the browser then saves under a name. The folder for downloads belongs
+// to the whole browser, so its tabs must not download at the same time.
+func (tab *Tab) Download(button, name string) string {
+	tab.t.Helper()
+	dir := tab.t.TempDir()
+	tab.Do(func(ctx context.Context, t *chromedp.Target) (chromedp.Void, error) {
+		allow := browser.SetDownloadBehaviorParams{Behavior: browser.SetDownloadBehaviorBehaviorAllow, DownloadPath: dir}
+		_, err := cdp.Call(ctx, t, browser.SetDownloadBehavior, allow)
+		return chromedp.Void{}, err
+	})
+	tab.Click(button)
+	for deadline := time.Now().Add(Patience); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
+		// Chromium may reserve the name with an empty file. It then moves the complete one there.
+		if content, err := os.ReadFile(filepath.Join(dir, name)); err == nil && len(content) > 0 {
+			return string(content)
+		}
+	}
+	tab.t.Fatalf("waited in vain for the download %s\n%s", name, tab.Text())
+	return ""
 }
 
 // Screenshot writes what the tab shows into a directory, as name.png.
