@@ -149,6 +149,8 @@ func (n *Node) Metrics(ctx context.Context) []metric.Sample {
 	all = append(all, n.vacuums.Metrics()...)
 	return append(all, metric.Flag("ringkv_key_index_complete", storage.IndexComplete(v),
 		"1 if the node's index of keys is complete. Otherwise listings read each partition."),
+		metric.Counter("ringkv_misfits_met_total", n.traffic.MisfitsMetTotal(),
+			"Totals and pages that have met misfits that might match. They have failed, or reported these."),
 		metric.Counter("ringkv_peer_frames_sent_total", n.peers.Stats().FramesSent,
 			"Frames sent to other nodes. A frame has one or more messages."))
 }

@@ -4004,8 +4004,8 @@ components:
                   cpu_throttled, metadata_behind, archive_failing, archive_behind, wrong_address, redis_hangups, vacuum_failed,
                   busy_client, suspended, standby_behind, standby_failing, group_behind, group_stopped, too_many_groups,
                   standby_clock, standby_promoting, standby_undoing, vital_zone, missing_zone, no_connection,
-                  slowed_writes, refused_connections, index_unavailable, index_at_risk and index_stalled. Later versions may
-                  have more.
+                  slowed_writes, refused_connections, index_unavailable, index_at_risk, index_stalled and misfits_met. Later
+                  versions may have more.
               state: {type: string, enum: [warning, outage]}
               subject: {type: string, description: "Name of the node that it is about, if it is about one."}
               since: {type: string, format: date-time}

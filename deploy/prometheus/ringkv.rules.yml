@@ -406,6 +406,15 @@ groups:
           description: Run "ringkv status", which names the nodes and the cause. If their disks are nearly full, enlarge them.
           runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#the-build-of-an-index-has-stalled
 
+      - alert: RingkvMisfitsMet
+        expr: sum by (job) (increase(ringkv_misfits_met_total[10m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Requests have met misfits, so they have failed or their results may lack records.
+          description: Run "ringkv status", which names the index. List its misfits with "ringkv query NAME --misfits", and correct them.
+          runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#requests-have-met-misfits
+
       # The lag is infinite until the first restore point is loaded.
       - alert: RingkvStandbyBehind
         expr: min by (job) (ringkv_standby_lag_seconds and ringkv_standby == 1) > max by (job) (ringkv_standby_max_lag_seconds)

@@ -547,6 +547,23 @@ tests:
               runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#a-redis-client-hung-up
       - {alertname: RingkvRedisHangUps, eval_time: 15m, exp_alerts: []}
 
+  - name: a request meets misfits once
+    interval: 1m
+    input_series:
+      - {series: 'ringkv_misfits_met_total{job="ringkv", instance="a"}', values: 0x20}
+      - {series: 'ringkv_misfits_met_total{job="ringkv", instance="b"}', values: 0 0 0 1x17}
+    alert_rule_test:
+      - {alertname: RingkvMisfitsMet, eval_time: 2m, exp_alerts: []}
+      - alertname: RingkvMisfitsMet
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: ringkv, severity: warning}
+            exp_annotations:
+              summary: Requests have met misfits, so they have failed or their results may lack records.
+              description: Run "ringkv status", which names the index. List its misfits with "ringkv query NAME --misfits", and correct them.
+              runbook_url: https://github.com/ringkv/ringkv/blob/main/docs/troubleshooting.md#requests-have-met-misfits
+      - {alertname: RingkvMisfitsMet, eval_time: 15m, exp_alerts: []}
+
   - name: a background job that keeps failing, and one that recovers
     interval: 1m
     input_series:

@@ -115,6 +115,9 @@ type Figures struct {
 	// HangUps are the clients of its Redis port that have recently left without the replies to executed writes.
 	HangUps []traffic.Incidents `json:",omitempty"`
 
+	// MisfitsMet are the indexes in which its requests have recently met misfits that might match. The empty name stands for all prefixes.
+	MisfitsMet []traffic.Incidents `json:",omitempty"`
+
 	Saturation *admission.Saturation `json:",omitempty"` // nil unless one client keeps it saturated
 	Shortage   *traffic.Shortage     `json:",omitempty"` // nil unless it has recently refused connections
 }

@@ -11,7 +11,7 @@ var rules = []func(f *Facts) (Check, []Problem){
 	checkLeaders, checkRestore, checkSuspension, checkMetadata, checkAddresses, checkNodes, checkLossy, checkConnections,
 	checkPaced, checkReplicas, checkDisks, checkCopySpace, checkFsync, checkSick, checkShortage, checkSaturation, checkThrottling,
 	checkBehind, checkStandby, checkWrites, checkIndexes, checkDenials, checkHangUps, checkEquality, checkVitalZones, checkMissingZones,
-	checkJobs, checkArchives, checkVacuums, checkConsumers, checkCertificates, checkVersions, checkPartitions,
+	checkJobs, checkArchives, checkVacuums, checkConsumers, checkMisfits, checkCertificates, checkVersions, checkPartitions,
 }
 
 // Judge applies all rules. The worst problem comes first.

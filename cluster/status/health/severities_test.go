@@ -50,6 +50,7 @@ var problemOf = map[string]string{
 	"RingkvConsumerGroupStopped": "group_stopped",
 	"RingkvIndexUnavailable":     "index_unavailable",
 	"RingkvIndexStalled":         "index_stalled",
+	"RingkvMisfitsMet":           "misfits_met",
 	"RingkvVacuumFailed":         "vacuum_failed",
 	"RingkvJobFailing":           "job_failing",
 	"RingkvMixedVersions":        "mixed_versions",
@@ -160,6 +161,7 @@ var everyProblem = []func(f *health.Facts){
 	func(f *health.Facts) {
 		f.Nodes[1].Figures.Shortage = &traffic.Shortage{Refused: []traffic.Incidents{{Client: "shop", Count: 1}}}
 	},
+	func(f *health.Facts) { f.Nodes[1].Figures.MisfitsMet = []traffic.Incidents{{Client: "due", Count: 1}} },
 	func(f *health.Facts) { f.VacuumFailures = []vacuumstatus.Failure{{Cause: "n3 is down"}} },
 	func(f *health.Facts) { f.UnequalReplicas = new(1) },
 	func(f *health.Facts) { f.Copies = []health.Copy{{Paced: true}} },

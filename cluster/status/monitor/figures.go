@@ -38,6 +38,7 @@ func (m *Monitor) nodeFigures(now time.Time) *health.Figures {
 	}
 	if m.cfg.Traffic != nil {
 		f.HangUps = m.cfg.Traffic.HangUps()
+		f.MisfitsMet = m.cfg.Traffic.MisfitsMet()
 		f.Shortage = m.cfg.Traffic.Shortage()
 	}
 	if m.cfg.Traffic != nil && m.cfg.Traffic.Gate != nil {

@@ -99,6 +99,9 @@ type Board struct {
 	refusals incidentLog                 // of connections
 	largest  atomic.Pointer[Connections] // at the last refusal; set before that is counted
 
+	misfits      incidentLog // by index
+	misfitsTotal atomic.Uint64
+
 	mu      sync.Mutex // guards the fields below
 	second  int64      // the latest, since start
 	events  int        // that were counted in it

@@ -15,6 +15,7 @@ import (
 const (
 	HangUpMemory  = 10 * time.Minute
 	RefusalMemory = time.Minute
+	MisfitMemory  = 10 * time.Minute
 )
 
 // maxIncidentClients limits the clients that a Board names for one kind of incident. The one with the oldest incident makes room.
@@ -41,6 +42,18 @@ func (b *Board) HungUp(s *Sender) {
 
 // HangUps returns the clients that have hung up within HangUpMemory, the most frequent first.
 func (b *Board) HangUps() []Incidents { return b.hangUps.recent(HangUpMemory) }
+
+// MetMisfits counts a request that has met misfits that might match. index is the name of the index that it has used, or "" for a prefix.
+func (b *Board) MetMisfits(index string) {
+	b.misfitsTotal.Add(1)
+	b.misfits.add(index, MisfitMemory)
+}
+
+// MisfitsMet returns the calls of MetMisfits within MisfitMemory, the most frequent first. The index takes the place of the client.
+func (b *Board) MisfitsMet() []Incidents { return b.misfits.recent(MisfitMemory) }
+
+// MisfitsMetTotal returns the number of all calls of MetMisfits.
+func (b *Board) MisfitsMetTotal() uint64 { return b.misfitsTotal.Load() }
 
 // Connections says that Client has the most connections of a node: Held out of Limit.
 type Connections struct {

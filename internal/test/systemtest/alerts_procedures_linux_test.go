@@ -95,36 +95,43 @@ func (w *alertWatch) suspend(c *client.Client) {
 	}
 }
 
-// starveIndex creates an index while the only node has no space. Once that is built, the node loses its entries and its space.
+// starveIndex creates an index while the only node has no space. Once that is built, a query meets a misfit, and the node
+// loses its entries and its space.
 func (w *alertWatch) starveIndex() {
 	f, n1 := w.f, w.f.Nodes[0]
 	f.T.Helper()
-	request := func(method, body string) {
-		r, err := http.NewRequestWithContext(f.T.Context(), method, n1.URL(api.PathIndexes+"/due"), strings.NewReader(body))
+	const index, record = api.PathIndexes + "/due", api.PathKV + "/orders/1"
+	request := func(method, path, body string) {
+		r, err := http.NewRequestWithContext(f.T.Context(), method, n1.URL(path), strings.NewReader(body))
 		if err != nil {
 			f.T.Fatal(err)
 		}
 		resp, err := n1.HTTPClient(time.Minute).Do(r)
 		if err != nil || resp.Body.Close() != nil || resp.StatusCode/100 != 2 {
-			f.T.Fatalf("%s of an index: %v, %v", method, resp, err)
+			f.T.Fatalf("%s %s: %v, %v", method, path, resp, err)
 		}
 	}
 	fillDisk(f, n1, diskReserve-16*mib)
 	w.wants("RingkvDiskNearlyFull")
-	request(http.MethodPut, `{"prefix":"orders/","fields":[{"field":"/due"}]}`)
+	request(http.MethodPut, index, `{"prefix":"orders/","fields":[{"field":"/due"}]}`)
 	w.wants("RingkvIndexStalled")
 	fillDisk(f, n1, diskBytes)
 	f.Eventually("the end of the first build", func() bool {
 		n, _ := w.prometheus.series("ringkv_index_first_build == 0", time.Now())
 		return n > 0
 	})
+	awaitFullness(f, n1, "0")
+	request(http.MethodPut, record, `{"due":7}`)
+	request(http.MethodPost, index+"/"+api.IndexQueryPath, `{"equal":["today"]}`)
+	w.wants("RingkvMisfitsMet")
+	request(http.MethodDelete, record, "")
 	if err := errors.Join(n1.Stop(), discardEntries(n1.Dir)); err != nil {
 		f.T.Fatal(err)
 	}
 	fillDisk(f, n1, diskReserve-16*mib)
 	f.Start(0)
 	w.wantsSame("RingkvIndexUnavailable")
-	request(http.MethodDelete, "")
+	request(http.MethodDelete, index, "")
 	fillDisk(f, n1, diskBytes)
 	awaitFullness(f, n1, "0")
 	f.Ready(0)

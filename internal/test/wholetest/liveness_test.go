@@ -173,7 +173,7 @@ func (w *world) checkHealthy(n *node) error {
 	}
 	for _, p := range h.Problems {
 		switch {
-		case p.Code == "slow_fsync", p.Code == "refused_writes", p.Code == "redis_hangups": // about the last minutes
+		case p.Code == "slow_fsync", p.Code == "refused_writes", p.Code == "redis_hangups", p.Code == "misfits_met": // about the last minutes
 		case p.Code == "sick_node" && strings.Contains(p.Summary, "on probation"): // which lasts minutes after relapses
 		case p.Code == "busy_client" && w.shape.cores == tinyBound:
 		case p.Code == "few_replicas" && len(w.filter((*node).takesReplicas)) < w.replicas:
