@@ -45,7 +45,15 @@ func newIndex(t fataler, name, prefix string, fields ...string) *fieldindex.Inde
 }
 
 func encode(x *fieldindex.Index, value, contentType string) (fields []byte, misfit bool) {
-	new(fieldindex.Encoder).Encode([]*fieldindex.Index{x}, []byte(value), contentType, func(_ *fieldindex.Index, f []byte, m bool) {
+	return encodeWith(new(fieldindex.Encoder), x, value, contentType)
+}
+
+func encodeLegacy(x *fieldindex.Index, value, contentType string) (fields []byte, misfit bool) {
+	return encodeWith(&fieldindex.Encoder{Legacy: true}, x, value, contentType)
+}
+
+func encodeWith(e *fieldindex.Encoder, x *fieldindex.Index, value, contentType string) (fields []byte, misfit bool) {
+	e.Encode([]*fieldindex.Index{x}, []byte(value), contentType, func(_ *fieldindex.Index, f []byte, m bool) {
 		fields, misfit = slices.Clone(f), m
 	})
 	return fields, misfit
@@ -54,6 +62,11 @@ func encode(x *fieldindex.Index, value, contentType string) (fields []byte, misf
 // encodeOne returns the encoding of one JSON value as a field of a type.
 func encodeOne(t fataler, typ fieldindex.Type, token string) (field []byte, misfit bool) {
 	return encode(newIndex(t, "x", "", "/f:"+string(typ)), `{"f":`+token+`}`, "")
+}
+
+// encodeOneLegacy is encodeOne by the rules below feature.Totals.
+func encodeOneLegacy(t fataler, typ fieldindex.Type, token string) (field []byte, misfit bool) {
+	return encodeLegacy(newIndex(t, "x", "", "/f:"+string(typ)), `{"f":`+token+`}`, "")
 }
 
 // TestGoldenBytes holds the encodings. They are on disk, in cursors and in messages between nodes, so none may change.
@@ -73,6 +86,9 @@ func TestGoldenBytes(t *testing.T) {
 		{fieldindex.Number, `-0.012`, "0201fc19cecdff"},
 		{fieldindex.Number, `1e1000`, "020307d03100"},
 		{fieldindex.Number, `1e-1000`, "020300003100"},
+		{fieldindex.Decimal, `120`, "020303ea313200"},
+		{fieldindex.Decimal, `"120.00"`, "020303ea313200"},
+		{fieldindex.Decimal, `"-0.012"`, "0201fc19cecdff"},
 		{fieldindex.Time, `"1970-01-01T00:00:00Z"`, "02800000000000000000"},
 		{fieldindex.Time, `"1970-01-01t01:00:01.0000000029+01:00"`, "02800000000100000002"},
 		{fieldindex.Time, `"1969-12-31T23:59:60Z"`, "027fffffffff3b9ac9ff"},
@@ -82,8 +98,35 @@ func TestGoldenBytes(t *testing.T) {
 		if got, misfit := encodeOne(t, tt.typ, tt.token); hex.EncodeToString(got) != tt.want || misfit {
 			t.Errorf("%s %.40s: %x (misfit: %t), want %s", tt.typ, tt.token, got, misfit, tt.want)
 		}
+		if got, misfit := encodeOneLegacy(t, tt.typ, tt.token); hex.EncodeToString(got) != tt.want || misfit {
+			t.Errorf("%s %.40s by the legacy rules: %x (misfit: %t), want %s", tt.typ, tt.token, got, misfit, tt.want)
+		}
 	}
 }
+
+func TestFurtherSpellingsOfTimes(t *testing.T) {
+	for spelling, plain := range map[string]string{
+		`"2027-03-01 10:00:30Z"`:       `"2027-03-01T10:00:30Z"`,
+		`"2027-03-01T10:00Z"`:          `"2027-03-01T10:00:00Z"`,
+		`"2027-03-01T10:00:30.5+0130"`: `"2027-03-01T08:30:30.5Z"`,
+		`"2027-03-01T10:00:30-01"`:     `"2027-03-01T11:00:30Z"`,
+		`"2027-03-01 10:00+01:00"`:     `"2027-03-01T09:00:00Z"`,
+	} {
+		want, _ := encodeOne(t, fieldindex.Time, plain)
+		if got, misfit := encodeOne(t, fieldindex.Time, spelling); !bytes.Equal(got, want) || misfit {
+			t.Errorf("%s: %x (misfit: %t), want %x", spelling, got, misfit, want)
+		}
+		if got, misfit := encodeOneLegacy(t, fieldindex.Time, spelling); string(got) != null || !misfit {
+			t.Errorf("%s by the legacy rules: %x (misfit: %t), want null, and a misfit", spelling, got, misfit)
+		}
+	}
+}
+
+// The encodings of the fields without a value.
+const (
+	null  = "\x01"
+	unfit = "\x03"
+)
 
 func TestWhatFits(t *testing.T) {
 	zeros := strings.Repeat("0", 5000)
@@ -96,13 +139,18 @@ func TestWhatFits(t *testing.T) {
 			[]string{`0e99999999999999999999999`, `-1e1000`, `10e999`, `0.1e-999`, strings.Repeat("9", 100), "1" + zeros + "e-5000", "0." + zeros + "1E+5000"},
 			[]string{`"7"`, `1.1e1000`, `2e1000`, `9e-1001`, strings.Repeat("9", 101), `1e18446744073709551617`, `1e-18446744073709551617`, `true`, `[1]`},
 		},
+		fieldindex.Decimal: {
+			[]string{`7`, `"7"`, `"-19.90"`, `"1e3"`, `"\u0037"`, `null`},
+			[]string{`""`, `" 7"`, `"7 "`, `"+7"`, `"07"`, `".5"`, `"7,5"`, `"7 EUR"`, `"NaN"`, `"true"`, `"null"`, `"\"7\""`, `"[7]"`, `"2e1000"`, `true`},
+		},
 		fieldindex.Time: {
 			[]string{`"0000-01-01T00:00:00+23:59"`, `"9999-12-31T23:59:59-23:59"`, `"2028-02-29T00:00:00z"`, `"2027-01-01T00:00:00.` + zeros + `\u005a"`},
 			[]string{
-				`"2027-01-01T00:00:00"`, `"2027-01-01"`, `"2027-01-01 00:00:00Z"`, `"2027-02-29T00:00:00Z"`, `"2027-13-01T00:00:00Z"`,
+				`"2027-01-01T00:00:00"`, `"2027-01-01"`, `"2027-01-01 00:00"`, `"2027-02-29T00:00:00Z"`, `"2027-13-01T00:00:00Z"`,
 				`"2027-00-10T00:00:00Z"`, `"2027-01-00T00:00:00Z"`, `"2027-01-01T24:00:00Z"`, `"2027-01-01T00:60:00Z"`, `"2027-01-01T00:00:61Z"`,
-				`"2027-01-01T00:00:00.Z"`, `"2027-01-01T00:00:00,5Z"`, `"2027-01-01T00:00:00+0100"`, `"2027-01-01T00:00:00+24:00"`,
+				`"2027-01-01T00:00:00.Z"`, `"2027-01-01T00:00:00,5Z"`, `"2027-01-01T00:00:00+010"`, `"2027-01-01T00:00:00+24:00"`,
 				`"2027-01-01T00:00:00+01:60"`, `"2027-01-01T0:00:00Z"`, `"2027-01-01T00:00:00Z "`, `1798761600`, `""`,
+				`"2027-01-01T00Z"`, `"2027-01-01T00:00.5Z"`, `"2027-01-01T00:00+0160"`, `"2027-01-01T00:00+24"`, `"2027-01-01T00:00+01:"`,
 			},
 		},
 		fieldindex.Boolean: {[]string{`true`, `false`}, []string{`"true"`, `0`, `1`}},
@@ -112,10 +160,12 @@ func TestWhatFits(t *testing.T) {
 				t.Errorf("%.50s does not fit the type %s", token, typ)
 			}
 		}
-		null, _ := encodeOne(t, typ, "null")
 		for _, token := range tt.misfit {
-			if field, misfit := encodeOne(t, typ, token); !misfit || !bytes.Equal(field, null) {
-				t.Errorf("%.50s as %s: %x, misfit: %t; want null, and a misfit", token, typ, field, misfit)
+			if field, misfit := encodeOne(t, typ, token); !misfit || string(field) != unfit {
+				t.Errorf("%.50s as %s: %x, misfit: %t; want unfit, and a misfit", token, typ, field, misfit)
+			}
+			if field, misfit := encodeOneLegacy(t, typ, token); !misfit || string(field) != null {
+				t.Errorf("%.50s as %s by the legacy rules: %x, misfit: %t; want null, and a misfit", token, typ, field, misfit)
 			}
 		}
 	}
@@ -123,26 +173,31 @@ func TestWhatFits(t *testing.T) {
 
 func TestFieldsOfRecords(t *testing.T) {
 	x := newIndex(t, "x", "", "/a", "/b/0:number")
-	for _, tt := range []struct {
-		name, value, contentType string
-		sameAs                   string
-		misfit                   bool
-	}{
-		{"escapes and spelling", `{"b":[1e2],"\u0061":"\u0078"}`, "text/plain", `{"a":"x","b":{"0":100.0}}`, false},
-		{"a counter", `17`, "", `{}`, false},
-		{"a step meets a scalar", `{"a":null,"b":3}`, "", `{}`, false},
-		{"one field misfits", `{"a":"x","b":["1"]}`, "", `{"a":"x"}`, true},
-		{"a repeated member elsewhere", `{"a":"x","c":1,"c":2}`, "", `{"a":"x"}`, false},
-		{"a repeated member on a path", `{"a":"x","b":[1],"b":[1]}`, "", `{}`, true},
-		{"no JSON", `{"a":"x"`, "", `{}`, true},
-		{"empty", ``, "", `{}`, true},
-		{"too deep", `{"a":"x","c":` + strings.Repeat("[", 200) + strings.Repeat("]", 200) + `}`, "", `{}`, true},
-		{"a content encoding", `{"a":"x"}`, keyformat.JoinMediaType("application/json", "gzip"), `{}`, true},
-		{"a Redis hash", `{"a":"x"}`, keyformat.RedisHash, `{}`, true},
+	const text, hundred = "\x02x\x00\x01", "\x02\x03\x03\xea1\x00"
+	for _, tt := range []struct{ name, value, contentType, want string }{
+		{"escapes and spelling", `{"b":[1e2],"\u0061":"\u0078"}`, "text/plain", text + hundred},
+		{"a member in place of an element", `{"a":"x","b":{"0":100.0}}`, "", text + hundred},
+		{"a counter", `17`, "", null + null},
+		{"a step meets a scalar", `{"a":null,"b":3}`, "", null + null},
+		{"one field is unfit", `{"a":"x","b":["1"]}`, "", text + unfit},
+		{"one field is unfit, and the other absent", `{"a":1}`, "", unfit + null},
+		{"a repeated member elsewhere", `{"a":"x","c":1,"c":2}`, "", text + null},
+		{"a repeated member on a path", `{"a":"x","b":[1],"b":[1]}`, "", unfit + unfit},
+		{"no JSON", `{"a":"x"`, "", unfit + unfit},
+		{"empty", ``, "", unfit + unfit},
+		{"too deep", `{"a":"x","c":` + strings.Repeat("[", 200) + strings.Repeat("]", 200) + `}`, "", unfit + unfit},
+		{"a content encoding", `{"a":"x"}`, keyformat.JoinMediaType("application/json", "gzip"), unfit + unfit},
+		{"a Redis hash", `{"a":"x"}`, keyformat.RedisHash, unfit + unfit},
 	} {
-		want, _ := encode(x, tt.sameAs, "")
-		if got, misfit := encode(x, tt.value, tt.contentType); !bytes.Equal(got, want) || misfit != tt.misfit {
-			t.Errorf("%s: %x, misfit: %t; want %x, %t", tt.name, got, misfit, want, tt.misfit)
+		isMisfit, legacy := strings.HasPrefix(tt.want, unfit) || strings.HasSuffix(tt.want, unfit), tt.want
+		if isMisfit {
+			legacy = strings.ReplaceAll(legacy, unfit, null)
+		}
+		if got, misfit := encode(x, tt.value, tt.contentType); string(got) != tt.want || misfit != isMisfit {
+			t.Errorf("%s: %x, misfit: %t; want %x, %t", tt.name, got, misfit, tt.want, isMisfit)
+		}
+		if got, misfit := encodeLegacy(x, tt.value, tt.contentType); string(got) != legacy || misfit != isMisfit {
+			t.Errorf("%s by the legacy rules: %x, misfit: %t; want %x, %t", tt.name, got, misfit, legacy, isMisfit)
 		}
 	}
 }
@@ -173,18 +228,40 @@ type sample struct {
 	reference any
 }
 
+// unfitValue is the reference of all values that do not fit their type.
+type unfitValue struct{}
+
+func (s sample) isUnfit() bool { return s.reference == unfitValue{} }
+
+// class orders null, the values and the unfit ones.
+func (s sample) class() int {
+	switch {
+	case s.reference == nil:
+		return 0
+	case s.isUnfit():
+		return 2
+	}
+	return 1
+}
+
 func drawSample(t *rapid.T, typ fieldindex.Type) sample {
-	if rapid.IntRange(0, 7).Draw(t, "null?") == 7 {
+	switch rapid.IntRange(0, 7).Draw(t, "class") {
+	case 6:
+		return sample{rapid.SampledFrom([]string{`[1]`, `{}`}).Draw(t, "unfit"), unfitValue{}}
+	case 7:
 		return sample{token: "null"}
 	}
 	switch typ {
-	case fieldindex.Number:
+	case fieldindex.Number, fieldindex.Decimal:
 		token := rapid.OneOf(
 			rapid.SampledFrom([]string{"9007199254740992", "9007199254740993", "9007199254740993.0", "0", "-0", "100", "1e2", "-1", "-1.5", "-15"}),
 			rapid.StringMatching(`-?(0|[1-9][019]{0,3})(\.[019]{1,3})?([eE][+-]?[0-2])?`),
 			rapid.StringMatching(`-?[1-9][0-9]{0,49}\.[0-9]{1,50}e[+-]?[0-8]?[0-9]{1,2}`),
 		).Draw(t, "number")
 		exact, _ := new(big.Rat).SetString(token)
+		if typ == fieldindex.Decimal && rapid.Bool().Draw(t, "quoted?") {
+			token = `"` + token + `"`
+		}
 		return sample{token, exact}
 	case fieldindex.Time:
 		seconds := rapid.OneOf(rapid.Int64Range(-2, 2), rapid.Int64Range(-62e9, 253e9)).Draw(t, "seconds")
@@ -204,9 +281,9 @@ func drawSample(t *rapid.T, typ fieldindex.Type) sample {
 
 // compareSamples returns the order that the contract states. It is not specified for different texts that share their first 256 bytes.
 func compareSamples(a, b sample) (order int, specified bool) {
-	rank := map[any]int{nil: 0, false: 1, true: 2}
-	if a.reference == nil || b.reference == nil {
-		return cmp.Compare(rank[a.reference != nil], rank[b.reference != nil]), true
+	rank := map[any]int{false: 0, true: 1}
+	if a.class() != 1 || b.class() != 1 {
+		return cmp.Compare(a.class(), b.class()), true
 	}
 	switch x := a.reference.(type) {
 	case *big.Rat:
@@ -234,7 +311,8 @@ func drawRecord(t *rapid.T, x *fieldindex.Index) (r sampleRecord) {
 	value := fmt.Sprintf(`{"b":%s,"a":%s}`, r.fields[1].token, r.fields[0].token)
 	fields, misfit := encode(x, value, "")
 	r.position = append(fields, r.key...)
-	if misfit || string(x.KeyAt(r.position)) != r.key || !new(fieldindex.Encoder).BelongsAt(x, r.position, []byte(value), "") {
+	if misfit != slices.ContainsFunc(r.fields[:], sample.isUnfit) || string(x.KeyAt(r.position)) != r.key ||
+		!new(fieldindex.Encoder).BelongsAt(x, r.position, []byte(value), "") {
 		t.Fatalf("%s: misfit: %t; the key of its position is %q, want %q", value, misfit, x.KeyAt(r.position), r.key)
 	}
 	return r
@@ -242,7 +320,7 @@ func drawRecord(t *rapid.T, x *fieldindex.Index) (r sampleRecord) {
 
 // TestOrderAgainstReference compares positions with exact numbers, instants and texts, and the range of a query with what it asks for.
 func TestOrderAgainstReference(t *testing.T) {
-	types := rapid.SampledFrom([]string{"text", "number", "time", "boolean"})
+	types := rapid.SampledFrom([]string{"text", "number", "decimal", "time", "boolean"})
 	seed.Check(t, func(t *rapid.T) {
 		x := newIndex(t, "x", "", "/a:"+types.Draw(t, "first type"), "/b:"+types.Draw(t, "second type"))
 		records := make([]sampleRecord, 16)
@@ -282,9 +360,12 @@ func checkRanges(t *rapid.T, x *fieldindex.Index, from, r sampleRecord) {
 	expect(fieldindex.Query{Misfits: true}, false)
 	equal := true
 	for i, bound := range from.fields {
+		if bound.isUnfit() { // no query can name it
+			return
+		}
 		order, _ := compareSamples(r.fields[i], bound)
 		if text, _ := bound.reference.(string); bound.reference != nil && len(text) <= 256 {
-			inRange := equal && r.fields[i].reference != nil
+			inRange := equal && r.fields[i].class() == 1
 			expect(fieldindex.Query{Equal: values[:i], Start: values[i]}, inRange && order >= 0)
 			expect(fieldindex.Query{Equal: values[:i], End: values[i]}, inRange && order < 0)
 		}
@@ -299,10 +380,13 @@ func FuzzEncode(f *testing.F) {
 		f.Add(token)
 	}
 	f.Fuzz(func(t *testing.T, token string) {
-		for _, x := range []*fieldindex.Index{newIndex(t, "x", "", "/f", "/f:number", "/f:time", "/f:boolean"), newIndex(t, "y", "", "/f:number")} {
+		for _, x := range []*fieldindex.Index{newIndex(t, "x", "", "/f", "/f:number", "/f:time", "/f:boolean"), newIndex(t, "y", "", "/f:decimal")} {
 			fields, _ := encode(x, `{"f":`+token+`}`, "")
 			if key := x.KeyAt(append(fields, "\xffk"...)); string(key) != "\xffk" {
 				t.Errorf("the key after %x is %q", fields, key)
+			}
+			if legacy, misfit := encodeLegacy(x, `{"f":`+token+`}`, ""); !misfit && !bytes.Equal(legacy, fields) {
+				t.Errorf("the fields change from %x to %x, although the conversion visits only misfits", legacy, fields)
 			}
 			x.KeyAt([]byte(token))
 			_, _, _ = x.Bounds(fieldindex.Query{Start: []byte(token)})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringkv/ringkv/cluster/replication/worker"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
@@ -90,6 +91,42 @@ func TestFieldIndexIsBuiltInStepsWhileTheNodeServes(t *testing.T) {
 	m.runTicks(4)
 	if p, n := m.indexProgress(), m.fieldEntries(); p != (fieldindex.Progress{ID: 1, Percent: 100}) || n != entriesPerKey*(keys+1) {
 		t.Fatalf("in the end: %+v, with %d entries", p, n)
+	}
+}
+
+func TestMisfitsAreConvertedInStepsWhileTheIndexServes(t *testing.T) {
+	const keys = 1500
+	m := newTestNode(t)
+	m.withKeys(keys)
+	m.defineIndex(1)
+	want := func(when string, encoding indexing.Encoding) {
+		t.Helper()
+		v := m.engine.View()
+		defer v.Close()
+		got, err := indexing.NewReader(v).Encoding(1)
+		if p := m.indexProgress(); got != encoding || err != nil || p.Lacking > 0 || p.RefusingFor > 0 {
+			t.Fatalf("%s, the index is %v, want %v: %+v, %v", when, got, encoding, p, err)
+		}
+	}
+	m.runTicks(5)
+	want("below the level", indexing.Legacy)
+	m.worker.SetDiskUsage(worker.Low, nil)
+	if err := m.worker.Raise(feature.Totals); err != nil {
+		t.Fatal(err)
+	}
+	m.runTicks(5)
+	want("on a nearly full disk", indexing.Converting)
+	m.worker.SetDiskUsage(worker.Normal, nil)
+	a := m.ask(put(0, "0", "before the position"))
+	m.runTicks(1)
+	a.want(t, nil)
+	want("after one tick beside a request", indexing.Converting)
+	m.powerCut()
+	m.open()
+	m.runTicks(4)
+	want("in the end", indexing.Current)
+	if n := m.fieldEntries(); n != entriesPerKey*(keys+1) {
+		t.Errorf("%d entries, want %d", n, entriesPerKey*(keys+1))
 	}
 }
 
