@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/routine"
 	"github.com/ringkv/ringkv/internal/test/fleet"
 	"github.com/ringkv/ringkv/internal/test/tier"
@@ -22,8 +23,8 @@ import (
 
 const storedParcels = 200
 
-// allByDepot covers all keys. Only the parcels have the field, so the keys of the workload come first.
-var allByDepot = api.Index{Name: "depots", AllKeys: true, Fields: []api.IndexField{{Field: "/depot"}}}
+// allByDepot covers all keys. Only the parcels have the field, so the keys of the workload come first, or last if they are no JSON.
+var allByDepot = api.Index{Name: "depots", AllKeys: true, Fields: []api.IndexField{{Field: "/depot", Optional: true}}}
 
 func parcelKey(i int) string { return fmt.Sprintf("parcels/%03d", i%storedParcels) }
 
@@ -63,6 +64,9 @@ func keysByDepot(t *testing.T, items iter.Seq2[client.Item, error], sorted bool)
 		}
 		var parcel struct{ Depot string }
 		_ = json.Unmarshal(item.Value, &parcel) // other values have no depot
+		if !json.Valid(item.Value) || !fieldindex.MayBeJSON(item.ContentType) {
+			parcel.Depot = "unfit" // it sorts after all depots
+		}
 		all = append(all, depotOfKey{item.Key, parcel.Depot, item.Version})
 	}
 	if sorted {

@@ -27,8 +27,9 @@ const withIndexes = "indexes"
 
 const countVerified = "nodes whose entries were verified"
 
-// probeIndex is queried by the oracle and by the checks of a whole cluster. Its records are all misfits, which health must not mind.
-var probeIndex = api.Index{Name: "probes", Prefix: "probe/", Fields: []api.IndexField{{Field: "/n"}}}
+// probeIndex is queried by the oracle and by the checks of a whole cluster. Its records are all misfits. Those queries use no field, so
+// health must not mind them.
+var probeIndex = api.Index{Name: "probes", Prefix: "probe/", Fields: []api.IndexField{{Field: "/n", Optional: true}}}
 
 // useIndexes creates probeIndex in a whole cluster if the shape has indexes. It returns the parts that the workload then gets too.
 func (w *world) useIndexes() workload.Parts {
