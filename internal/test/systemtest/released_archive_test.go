@@ -111,7 +111,11 @@ func describeKeys(f *fleet.Fleet) map[string]string {
 		f.T.Fatal(err)
 	}
 	for _, x := range indexes {
-		keys[api.PathIndexes+"/"+x.Name] = fmt.Sprintf("%q %q", x.Prefix, x.Fields)
+		var fields []struct{ field, kind string } // the records of the releases have this form
+		for _, f := range x.Fields {
+			fields = append(fields, struct{ field, kind string }{f.Field, f.Type})
+		}
+		keys[api.PathIndexes+"/"+x.Name] = fmt.Sprintf("%q %q", x.Prefix, fields)
 	}
 	return keys
 }
