@@ -17,8 +17,14 @@ func (n *Node) Indexes() *indexes.Registry { return n.indexes }
 func (n *Node) Query(ctx context.Context, x *fieldindex.Index, l listing.List) (listing.Page, error) {
 	page, err := n.queries.Page(ctx, x, l)
 	countPage(ctx, &page)
-	if errors.Is(err, fieldindex.ErrBuilding) && n.indexes.WasDropped(ctx, x) { // the leaders may have heard of a drop before this node
-		err = fieldindex.ErrNotFound
+	n.noteMisfits(x, page.Misfits)
+	return page, n.unlessDropped(ctx, x, err)
+}
+
+// unlessDropped returns the error of a request that has used an index. The leaders may have heard of its drop before this node.
+func (n *Node) unlessDropped(ctx context.Context, x *fieldindex.Index, err error) error {
+	if errors.Is(err, fieldindex.ErrBuilding) && n.indexes.WasDropped(ctx, x) {
+		return fieldindex.ErrNotFound
 	}
-	return page, err
+	return err
 }

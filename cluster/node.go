@@ -37,6 +37,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/cluster/requests/tokens"
+	"github.com/ringkv/ringkv/cluster/requests/totaling"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/cluster/status/monitor"
 	"github.com/ringkv/ringkv/internal/load/admission"
@@ -109,6 +110,7 @@ type Node struct {
 	tokens      *tokens.Tokens
 	indexes     *indexes.Registry
 	queries     *indexes.Reader
+	totals      *totaling.Totaler
 	backupViews *backups.Views
 	backups     *backups.Taker
 	archives    *backups.Archives

@@ -29,6 +29,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/cluster/requests/reports"
 	"github.com/ringkv/ringkv/cluster/requests/tokens"
+	"github.com/ringkv/ringkv/cluster/requests/totaling"
 	"github.com/ringkv/ringkv/cluster/requests/watch"
 	"github.com/ringkv/ringkv/cluster/status/monitor"
 	"github.com/ringkv/ringkv/cluster/status/vacuumstatus"
@@ -122,6 +123,10 @@ func (n *Node) buildIndexes() {
 	})
 	n.queries = indexes.NewReader(indexes.ReaderConfig{
 		Router: n.router, Executor: n.executor, Lister: n.lister, Known: n.indexes.Known, Corrupt: n.scrubber.Report, Logger: n.logger,
+	})
+	n.totals = totaling.New(totaling.Config{
+		Router: n.router, Lister: n.lister, Level: n.peers.ClusterLevel, Idle: n.executor.Idle, Corrupt: n.scrubber.Report,
+		Refusal: n.queries.Refusal,
 	})
 }
 

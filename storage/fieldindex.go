@@ -2,7 +2,6 @@ package storage
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/ringkv/ringkv/internal/fieldindex"
@@ -43,7 +42,7 @@ func ScanFieldIndex(v engine.View, x *fieldindex.Index, o IndexScanOptions) (ite
 		s.itemKey, s.fieldBytes = layout.AppendItemKey(s.itemKey[:0], id, key), len(position)-len(key)
 		record, err := v.Get(s.itemKey)
 		if errors.Is(err, engine.ErrNotFound) {
-			return false, fmt.Errorf("%w: an entry of partition %d has no item", fieldindex.ErrDamaged, id)
+			return false, errNoItem(id)
 		}
 		if err != nil {
 			return false, err

@@ -53,6 +53,10 @@ type ScanOptions struct {
 	// Unsure are sorted keys that must not stand for their folder, since they may be deleted already. The scan leaves them out if they
 	// are in a folder.
 	Unsure [][]byte
+	// Filter, if it is set, is called with the value of each key. The scan returns only those that pass, and marks the misfits among them.
+	// It stops after MaxExamined keys. A long value counts as several.
+	Filter      func(value []byte, contentType string) (passes, misfit bool)
+	MaxExamined int
 	// Admit, if it is set, is called with the length of each item's key, value and content type. Its error ends the scan.
 	Admit func(bytes int) error
 	// OnExpired, if it is set, is called once if the scan steps over many expired keys. A purge would spare later scans that.
@@ -80,13 +84,14 @@ func Scan(r engine.View, id ring.PartitionID, o ScanOptions) (items []Item, next
 // scan is a running Scan.
 type scan struct {
 	liveReader
-	o     *ScanOptions
-	items []Item
-	count int // of the items that were found
-	size  int // of keys and values
-	stale int
-	next  []byte
-	seek  []byte // the key behind a folder, if the engine's scan has stopped to skip that
+	o        *ScanOptions
+	items    []Item
+	count    int // of the items that were found
+	size     int // of keys and values
+	stale    int
+	examined int // by the filter
+	next     []byte
+	seek     []byte // the key behind a folder, if the engine's scan has stopped to skip that
 
 	fieldBytes int // by which the key of the next item will grow: see ScanFieldIndex
 }
@@ -124,6 +129,9 @@ func (s *scan) run(v engine.View, id ring.PartitionID, visit func(k, value []byt
 }
 
 func (s *scan) full() bool {
+	if s.o.Filter != nil && s.examined >= s.o.MaxExamined {
+		return true
+	}
 	return s.o.Limit > 0 && s.count >= s.o.Limit || s.o.MaxBytes > 0 && s.size >= s.o.MaxBytes || s.stale >= maxStale
 }
 
@@ -167,12 +175,32 @@ func (s *scan) visit(k, value []byte) (bool, error) {
 	if folder := s.o.Folders.Of(key); folder != nil {
 		return s.visitFolder(folder, key, &rec)
 	}
+	if s.o.Filter != nil {
+		if matches, err := s.examine(key, &rec); !matches {
+			return true, err
+		}
+	}
 	omit := s.o.OmitLarge && rec.Chunked && !s.o.KeysOnly && rec.Length <= command.MaxValueBytes
 	it, err := newItem(&rec, s.r, s.id, key, s.o.KeysOnly || omit)
 	if omit {
 		it.Omitted = int(rec.Length)
 	}
 	return true, cmp.Or(err, s.add(it))
+}
+
+// examine reports whether an item passes the filter, and is no misfit. It adds a misfit itself, without its value.
+func (s *scan) examine(key []byte, rec *layout.Item) (matches bool, _ error) {
+	const bytesPerKey = 1 << 10
+	value, err := peekValue(rec, s.r, s.id, key)
+	if err != nil {
+		return false, err
+	}
+	s.examined += 1 + len(value)/bytesPerKey
+	passes, misfit := s.o.Filter(value, string(rec.ContentType))
+	if misfit {
+		return false, s.add(Item{Key: slices.Clone(key), Misfit: true})
+	}
+	return passes, nil
 }
 
 // visitFolder adds a key that stands for its folder, and stops the engine's scan.
@@ -194,6 +222,7 @@ type Item struct {
 	ContentType string
 	Version     command.Version
 	ExpiresAt   command.Millis // on the partition clock; 0 means never
+	Misfit      bool           // a field that ScanOptions.Filter uses does not fit its type; only Key is valid
 }
 
 // ReadChangeValue sets the value of a put that was too long to be recorded, if r still has that version.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/binary"
+	"errors"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/codec"
@@ -19,11 +20,13 @@ const (
 	cursorReverse
 	cursorFolds // a delimiter follows the position
 	cursorSnapshot
+	cursorFiltered // the ID of the filter comes before the checksum
 )
 
 // cursor is the position and the query of a listing. Its text is base64url without padding of
 //
-//	version u8, flags u8, prefix, start, end, position (each: uvarint length, bytes), delimiter likewise if there is one, CRC32C u32 big-endian of all before
+//	version u8, flags u8, prefix, start, end, position (each: uvarint length, bytes), delimiter likewise if there is one,
+//	the ID of the filter as a uvarint if there is one, CRC32C u32 big-endian of all before
 //
 // The checksum detects accidental changes. Forgery is harmless: a cursor gives access to nothing that a query could
 // not list.
@@ -32,6 +35,7 @@ type cursor struct {
 	delimiter          string
 	keysOnly, reverse  bool
 	snapshot           bool
+	filter             uint32 // see totals.Plan.FilterID
 	position           []byte // first key of the next page, or a lower string; with reverse: a string above the next page
 }
 
@@ -57,11 +61,27 @@ func (c *cursor) encode() string {
 	for _, part := range parts {
 		b = codec.AppendBytes(b, []byte(part))
 	}
-	b = binary.BigEndian.AppendUint32(b, codec.Checksum(b))
-	return base64.RawURLEncoding.EncodeToString(b)
+	return sealCursor(b, c.filter)
 }
 
-// decodeCursor accepts only the output of encode. Errors: *api.InvalidError.
+// sealCursor ends the cursor of a listing or a query, whose second byte has the flags.
+func sealCursor(b []byte, filter uint32) string {
+	if filter != 0 {
+		b[1] |= cursorFiltered
+		b = binary.AppendUvarint(b, uint64(filter))
+	}
+	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(b, codec.Checksum(b)))
+}
+
+// nextFilterID decodes what sealCursor has added before the checksum.
+func nextFilterID(d *codec.Decoder, flags byte) uint32 {
+	if flags&cursorFiltered == 0 {
+		return 0
+	}
+	return d.Uint32()
+}
+
+// decodeCursor accepts only the output of encode. Error: errBadCursor.
 func decodeCursor(text string) (*cursor, error) {
 	if len(text) > maxCursorBytes {
 		return nil, errBadCursor
@@ -74,13 +94,14 @@ func decodeCursor(text string) (*cursor, error) {
 	if flags&cursorFolds != 0 {
 		c.delimiter = string(d.Bytes())
 	}
+	c.filter = nextFilterID(&d, flags)
 	if c.encode() != text { // finds every error above, and a wrong version, flag, checksum or length
 		return nil, errBadCursor
 	}
 	return c, nil
 }
 
-var errBadCursor = invalidParam(api.QueryCursor, "is not a valid cursor")
+var errBadCursor = errors.New("is not a valid cursor")
 
 func (c *cursor) consistency() api.Consistency {
 	if c.snapshot {

@@ -4,7 +4,9 @@ import (
 	"context"
 
 	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/cluster/requests/totaling"
 	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/internal/totals"
 )
 
 // A fakeStore has an empty index of any name, for the prefix a/. Creates and drops change nothing.
@@ -25,4 +27,8 @@ func (f *fakeStore) FindIndex(_ context.Context, name string, _ fieldindex.ID) (
 
 func (f *fakeStore) QueryIndex(ctx context.Context, _ *fieldindex.Index, _ listing.List) (listing.Page, error) {
 	return listing.Page{}, f.enter(ctx, "query")
+}
+
+func (f *fakeStore) Total(ctx context.Context, req totaling.Request) (*totals.Table, error) {
+	return req.Plan.NewTable(), f.enter(ctx, "total")
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/labstack/echo/v5"
 
@@ -17,12 +18,18 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-// isIndexQuery reports whether a path is that of a query. Its method is POST, but it writes nothing.
+// postsToRead reports whether a POST to a path writes nothing.
+func postsToRead(path string) bool {
+	return isIndexQuery(path) || path == api.PathTotals || path == api.PathList
+}
+
+// isIndexQuery reports whether a path is that of a query.
 func isIndexQuery(path string) bool {
 	rest, ok := strings.CutPrefix(path, api.PathIndexes+"/")
 	return ok && strings.HasSuffix(rest, "/"+api.IndexQueryPath)
@@ -37,23 +44,14 @@ func (h *indexHandler) query(c *echo.Context) error {
 	memory := new(budget.Context)
 	memory.Claim.Pool = h.bodies.memory.Clients
 	defer memory.Claim.Release()
-	body, err := h.bodies.readBody(c, h.bodies.jsonBody(), &memory.Claim, nil)
+	q, err := readRequest(c, h.bodies, &memory.Claim, api.DecodeIndexQuery)
 	if err != nil {
 		return err
 	}
-	if len(body) == 0 {
-		body = []byte("{}")
-	}
-	q, err := api.DecodeIndexQuery(body)
+	ctx, cancel, err := h.cfg.withOwnTimeout(c, cmp.Or(q.Timeout, h.cfg.RequestTimeout))
 	if err != nil {
 		return err
 	}
-	timeout, err := shortenTimeout(c.Request().Header, cmp.Or(q.Timeout, h.cfg.RequestTimeout))
-	if err != nil {
-		return err
-	}
-	h.cfg.allowTimeout(c, timeout)
-	ctx, cancel := context.WithTimeout(c.Request().Context(), timeout)
 	defer cancel()
 	memory.Context = ctx
 	err = h.answerQuery(c, memory, name, &q)
@@ -63,31 +61,75 @@ func (h *indexHandler) query(c *echo.Context) error {
 	return queryError(name, err)
 }
 
+// readRequest decodes the body of a POST that only reads. An empty one has no members.
+func readRequest[T any](c *echo.Context, b *bodies, claim *budget.Claim, decode func([]byte) (T, error)) (none T, _ error) {
+	if err := noQuery(c.Request()); err != nil {
+		return none, err
+	}
+	body, err := b.readBody(c, b.jsonBody(), claim, nil)
+	if err != nil {
+		return none, err
+	}
+	if len(body) == 0 {
+		body = []byte("{}")
+	}
+	return decode(body)
+}
+
+// withOwnTimeout returns the context of a request whose body has set its timeout. Its header may shorten that.
+func (c *Config) withOwnTimeout(e *echo.Context, timeout time.Duration) (context.Context, context.CancelFunc, error) {
+	timeout, err := shortenTimeout(e.Request().Header, timeout)
+	if err != nil {
+		return nil, nil, err
+	}
+	c.allowTimeout(e, timeout)
+	ctx, cancel := context.WithTimeout(e.Request().Context(), timeout)
+	return ctx, cancel, nil
+}
+
 // errIndexDropped is returned when the index of a query turns out to be dropped after this node has found it.
 var errIndexDropped = errors.New("the index was dropped")
 
 func (h *indexHandler) answerQuery(c *echo.Context, memory *budget.Context, name string, q *api.IndexQuery) error {
-	x, cursor, err := h.resolve(memory, senderOf(c.Request()), name, q)
+	level := h.level()
+	where, err := pageFilter(q.Where, q.OnMisfits, level)
 	if err != nil {
 		return err
 	}
-	res, err := h.readPage(memory, x, cursor, cmp.Or(q.Limit, api.DefaultListLimit))
+	x, cursor, err := h.resolve(memory, senderOf(c.Request()), name, q, where.FilterID())
+	if err != nil {
+		return err
+	}
+	page := listing.List{Limit: cmp.Or(q.Limit, api.DefaultListLimit)}
+	if level >= feature.Totals {
+		page.Filter = &listing.Filter{Where: where}
+		if q.Cursor == "" {
+			page.Filter.MisfitSpans = x.MisfitSpans(selectionOf(q))
+		}
+	}
+	res, err := h.readPage(memory, x, cursor, page)
 	if errors.Is(err, fieldindex.ErrNotFound) {
 		return errIndexDropped
 	}
 	if err != nil {
 		return err
 	}
+	misfits, err := judgeMisfits(res.Misfits, q.OnMisfits)
+	if err != nil {
+		return err
+	}
 	buf := h.bodies.buffer()
 	defer h.bodies.release(buf)
 	items, values := detachItems(res.Items, cursor.keysOnly)
-	*buf = appendQueryPage((*buf)[:0], items, x, cursor)
+	*buf = appendQueryPage((*buf)[:0], items, x, cursor, misfits)
 	return h.bodies.writeAnswer(c, &memory.Claim, 0, *buf, values)
 }
 
 // resolve returns the index of a query, and what is left to read of it.
-func (h *indexHandler) resolve(ctx context.Context, sender *api.Token, name string, q *api.IndexQuery) (*fieldindex.Index, *queryCursor, error) {
-	cursor := &queryCursor{reverse: q.Reverse, keysOnly: q.KeysOnly}
+func (h *indexHandler) resolve(ctx context.Context, sender *api.Token, name string, q *api.IndexQuery, filter uint32) (
+	*fieldindex.Index, *queryCursor, error,
+) {
+	cursor := &queryCursor{reverse: q.Reverse, keysOnly: q.KeysOnly, filter: filter}
 	if q.Cursor != "" && !cursor.decode(q.Cursor) {
 		return nil, nil, &api.InvalidError{Where: "/cursor", Detail: "is not the next_cursor of a query"}
 	}
@@ -102,19 +144,23 @@ func (h *indexHandler) resolve(ctx context.Context, sender *api.Token, name stri
 	if err != nil {
 		return nil, nil, err
 	}
+	if cursor.filter != filter {
+		return nil, nil, invalidMember("cursor", otherFilter)
+	}
 	return x, cursor, cursor.apply(x, q)
 }
 
-// readPage reads up to limit items, and advances the cursor behind them. Its position is nil after the last page.
-func (h *indexHandler) readPage(memory *budget.Context, x *fieldindex.Index, cursor *queryCursor, limit int) (listing.Page, error) {
-	low, high := cursor.rest()
+// readPage reads a page with the Limit and the Filter of q, and advances the cursor behind it. Its position is nil after the last page.
+func (h *indexHandler) readPage(memory *budget.Context, x *fieldindex.Index, cursor *queryCursor, q listing.List) (listing.Page, error) {
+	low, high := cursor.rest(x)
 	cursor.position = nil
-	if bytes.Compare(low, high) >= 0 {
+	if bytes.Compare(low, high) >= 0 { // not even a misfit could match
 		return listing.Page{}, nil
 	}
 	memory.Claim.Release()
 	read := func(ctx context.Context, q listing.List) (listing.Page, error) { return h.store.QueryIndex(ctx, x, q) }
-	q := listing.List{Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: cursor.keysOnly, Reverse: cursor.reverse}
+	q.Start, q.End, q.MaxBytes = low, high, h.cfg.PageBytes
+	q.KeysOnly, q.Reverse = cursor.keysOnly, cursor.reverse
 	res, err := listPage(memory, read, q, new(int64))
 	if err == nil {
 		cursor.position, err = nextPosition(res.Next, low, high, cursor.reverse)
@@ -134,17 +180,22 @@ func queryError(name string, err error) error {
 }
 
 // appendQueryPage appends a page in the JSON format of api.QueryPage.
-func appendQueryPage(dst []byte, items []keys.Item, x *fieldindex.Index, cursor *queryCursor) []byte {
+func appendQueryPage(dst []byte, items []keys.Item, x *fieldindex.Index, cursor *queryCursor, misfits api.Misfits) []byte {
 	dst = appendPageItems(dst, items, cursor.keysOnly)
 	if cursor.position != nil {
 		dst = append(append(append(dst, `,"next_cursor":"`...), cursor.encode()...), '"')
 	}
+	return append(appendIndexPrefix(appendMisfits(dst, misfits), x), "}\n"...)
+}
+
+// appendIndexPrefix appends a comma and the member prefix or prefix_b64.
+func appendIndexPrefix(dst []byte, x *fieldindex.Index) []byte {
 	if text, b64 := textOrBase64(x.Prefix); b64 != "" {
 		dst = append(append(dst, `,"prefix_b64":"`...), b64...)
 	} else {
 		dst = strictjson.AppendEscaped(append(dst, `,"prefix":"`...), text)
 	}
-	return append(dst, "\"}\n"...)
+	return append(dst, '"')
 }
 
 // queryCursorVersion is the first byte of a query's cursor. It differs from that of a listing's.
@@ -152,13 +203,14 @@ const queryCursorVersion = 0x81
 
 // queryCursor is the position and the range of a query. Its text is base64url without padding of
 //
-//	version u8, flags u8, index ID u64, low, high, position (each: uvarint length, bytes), CRC32C u32 of all before
+//	version u8, flags u8, index ID u64, low, high, position (each: uvarint length, bytes), and the end of a listing's cursor
 //
 // The numbers are big-endian, and the flags are those of a listing's cursor. Forgery is harmless, because every page checks the permission
 // for the whole index, and stays within the range of a query that is repeated beside the cursor.
 type queryCursor struct {
 	index             fieldindex.ID
-	low, high         []byte // the positions that the query selects
+	low, high         []byte // the positions that the query selects, as Index.CursorBounds returns them
+	filter            uint32 // see totals.Plan.FilterID
 	keysOnly, reverse bool
 	position          []byte // where the next page begins, or with reverse where it ends; empty before the first page
 }
@@ -167,7 +219,7 @@ func (c *queryCursor) encode() string {
 	flags := cursorKeysOnly*codec.BoolByte(c.keysOnly) | cursorReverse*codec.BoolByte(c.reverse)
 	b := binary.BigEndian.AppendUint64([]byte{queryCursorVersion, flags}, uint64(c.index))
 	b = codec.AppendBytes(codec.AppendBytes(codec.AppendBytes(b, c.low), c.high), c.position)
-	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(b, codec.Checksum(b)))
+	return sealCursor(b, c.filter)
 }
 
 // maxQueryCursorBytes is the length limit for a cursor: three positions, which are shorter than 4 KiB, in base64.
@@ -183,19 +235,26 @@ func (c *queryCursor) decode(text string) bool {
 	_, flags := d.Byte(), d.Byte()
 	c.keysOnly, c.reverse = flags&cursorKeysOnly != 0, flags&cursorReverse != 0
 	c.index, c.low, c.high, c.position = fieldindex.ID(d.Uint64()), d.Bytes(), d.Bytes(), d.Bytes()
+	c.filter = nextFilterID(&d, flags)
 	return c.encode() == text && c.index != 0
+}
+
+func selectionOf(q *api.IndexQuery) fieldindex.Query {
+	return fieldindex.Query{Equal: rawValues(q.Equal), Start: q.Start, End: q.End, Misfits: q.Misfits}
+}
+
+// selectionBounds is Index.CursorBounds that refuses a start above the end.
+func selectionBounds(x *fieldindex.Index, q fieldindex.Query) (low, high []byte, err error) {
+	low, high, err = x.CursorBounds(q)
+	if err == nil && q.Start != nil && q.End != nil && bytes.Compare(low, high) > 0 {
+		err = invalidMember("start", "is invalid: "+command.StartAboveEnd)
+	}
+	return low, high, err
 }
 
 // apply sets the range of a new query. If the cursor continues one, the members of q must not contradict it.
 func (c *queryCursor) apply(x *fieldindex.Index, q *api.IndexQuery) error {
-	selection := fieldindex.Query{Start: q.Start, End: q.End, Misfits: q.Misfits}
-	for _, value := range q.Equal {
-		selection.Equal = append(selection.Equal, value)
-	}
-	low, high, err := x.Bounds(selection)
-	if err == nil && q.Start != nil && q.End != nil && bytes.Compare(low, high) > 0 {
-		err = &api.InvalidError{Where: "/start", Detail: "is invalid: " + command.StartAboveEnd}
-	}
+	low, high, err := selectionBounds(x, selectionOf(q))
 	if err != nil || q.Cursor == "" {
 		c.index, c.low, c.high = x.ID, low, high
 		return err
@@ -209,13 +268,14 @@ func (c *queryCursor) apply(x *fieldindex.Index, q *api.IndexQuery) error {
 }
 
 // rest returns the positions that are left to read. They never exceed the range of the query, even if the position was edited.
-func (c *queryCursor) rest() (low, high []byte) {
+func (c *queryCursor) rest(x *fieldindex.Index) (low, high []byte) {
+	low, high = c.low, x.EndBeforeUnfit(c.low, c.high)
 	switch {
 	case len(c.position) == 0:
-	case c.reverse && bytes.Compare(c.position, c.high) < 0:
-		return c.low, c.position
-	case !c.reverse && bytes.Compare(c.position, c.low) > 0:
-		return c.position, c.high
+	case c.reverse && bytes.Compare(c.position, high) < 0:
+		high = c.position
+	case !c.reverse && bytes.Compare(c.position, low) > 0:
+		low = c.position
 	}
-	return c.low, c.high
+	return low, high
 }

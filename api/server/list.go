@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -15,14 +14,15 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/keyformat"
 	"github.com/ringkv/ringkv/internal/load/admission"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/load/traffic"
-	"github.com/ringkv/ringkv/storage/command"
+	"github.com/ringkv/ringkv/internal/totals"
 )
 
-// listRequest is the decoded query of GET /v1/kv.
+// listRequest is the decoded request for a listing.
 type listRequest struct {
 	cursor
 	limit   int            // of items; 0 for a stream without limit
@@ -30,6 +30,10 @@ type listRequest struct {
 	until   time.Time      // when timeout is over
 	memory  budget.Context // of the current page
 	needed  int64          // the memory that the previous page took
+
+	where     *totals.Plan // nil if there is no filter
+	onMisfits api.OnMisfits
+	misfits   api.Misfits // of the pages so far
 
 	continued bool                    // the stream has sent a page
 	views     *listing.SnapshotStream // of a stream with snapshot
@@ -41,6 +45,7 @@ type listHandler struct {
 	store  Store
 	bodies *bodies
 	access *access
+	level  func() feature.Level
 
 	snapshotStreams atomic.Int32 // that are being served
 }
@@ -53,6 +58,27 @@ func (h *listHandler) list(c *echo.Context) error {
 	if err != nil {
 		return err
 	}
+	return h.answer(c, l, stream)
+}
+
+// filter answers POST /v1/list.
+func (h *listHandler) filter(c *echo.Context) error {
+	memory := budget.Claim{Pool: h.bodies.memory.Clients}
+	defer memory.Release()
+	r, err := readRequest(c, h.bodies, &memory, api.DecodeList)
+	if err != nil {
+		return err
+	}
+	stream := wantsStream(c.Request().Header[api.HeaderAccept])
+	l, err := listingOf(&r, stream, h.level())
+	if err != nil {
+		return err
+	}
+	memory.Release() // a request that keeps memory while it waits for more could block others
+	return h.answer(c, l, stream)
+}
+
+func (h *listHandler) answer(c *echo.Context, l *listRequest, stream bool) error {
 	l.memory.Claim.Pool = h.bodies.memory.Clients
 	defer l.memory.Claim.Release()
 	if l.timeout > 0 {
@@ -62,7 +88,7 @@ func (h *listHandler) list(c *echo.Context) error {
 	if stream {
 		return h.stream(c, l)
 	}
-	res, err := h.page(r, l, l.limit)
+	res, err := h.page(c.Request(), l, l.limit)
 	if err != nil {
 		return err
 	}
@@ -75,54 +101,6 @@ func (h *listHandler) list(c *echo.Context) error {
 		*buf = appendPrefixes((*buf)[:len(*buf)-len("}\n")], prefixes)
 	}
 	return h.bodies.writeAnswer(c, &l.memory.Claim, 0, *buf, values)
-}
-
-// parseListing parses the query of a listing. Errors: *api.InvalidError, *api.LimitError.
-func parseListing(rawQuery string, stream bool) (*listRequest, error) {
-	q := parseQuery(rawQuery, listParams)
-	l := &listRequest{cursor: cursor{keysOnly: q.flag(api.QueryKeysOnly), reverse: q.flag(api.QueryReverse)}, timeout: q.timeout(0)}
-	if l.limit = q.count(api.QueryLimit, 0, 1, api.MaxListLimit); l.limit == 0 && !stream {
-		l.limit = api.DefaultListLimit
-	}
-	if q.get(api.QueryDelimiter) != "" && stream {
-		q.invalid(api.QueryDelimiter, "is for pages only, not for a stream")
-	}
-	l.prefix, l.start, l.end, l.delimiter = q.key(api.QueryPrefix), q.key(api.QueryStart), q.key(api.QueryEnd), q.key(api.QueryDelimiter)
-	if l.snapshot = q.consistency(api.Snapshot) == api.Snapshot; q.err != nil {
-		return nil, q.err
-	}
-	if field, reason := command.MistakenBound([]byte(l.prefix), []byte(l.start), []byte(l.end)); field != "" && q.get(api.QueryCursor) == "" {
-		return nil, invalidParam(field, "is invalid: "+reason)
-	}
-	if err := l.resume(&q); err != nil {
-		return nil, err
-	}
-	if l.snapshot && l.delimiter != "" {
-		return nil, invalidParam(api.QueryDelimiter, "cannot be combined with consistency=snapshot")
-	}
-	return l, nil
-}
-
-// resume takes position and query from the cursor in q, if there is one. Other parameters must not contradict it.
-func (l *listRequest) resume(q *query) error {
-	text := q.get(api.QueryCursor)
-	if text == "" {
-		return nil
-	}
-	c, err := decodeCursor(text)
-	if err != nil {
-		return err
-	}
-	for _, kept := range [...]struct{ name, value string }{
-		{api.QueryPrefix, c.prefix}, {api.QueryStart, c.start}, {api.QueryEnd, c.end}, {api.QueryKeysOnly, strconv.FormatBool(c.keysOnly)},
-		{api.QueryDelimiter, c.delimiter}, {api.QueryReverse, strconv.FormatBool(c.reverse)}, {api.QueryConsistency, string(c.consistency())},
-	} {
-		if given := q.get(kept.name); given != "" && given != kept.value {
-			return invalidParam(kept.name, "must have the same value as in the request that returned the cursor")
-		}
-	}
-	l.cursor = *c
-	return nil
 }
 
 // page reads up to limit items from the Store and advances l.position behind them; it is nil after the last page.
@@ -139,13 +117,22 @@ func (h *listHandler) page(r *http.Request, l *listRequest, limit int) (listing.
 	defer cancel()
 	l.memory.Context = ctx //nolint:fatcontext // it replaces that of the last page, and derives from the request's
 	l.memory.Claim.Release()
-	res, err := listPage(&l.memory, h.store.List, listing.List{
+	q := listing.List{
 		Start: low, End: high, Limit: limit, MaxBytes: h.cfg.PageBytes, KeysOnly: l.keysOnly, Reverse: l.reverse, Short: limit > api.MaxListLimit,
 		Delimiter: l.delimiter, PrefixBytes: len(l.prefix), Prefix: []byte(l.prefix), Continued: l.continued, Snapshot: l.snapshot, Stream: l.views,
-	}, &l.needed)
+	}
+	if l.where != nil {
+		q.Filter = &listing.Filter{Where: l.where}
+	}
+	res, err := listPage(&l.memory, h.store.List, q, &l.needed)
 	if err != nil {
 		return listing.Page{}, err
 	}
+	misfits, err := judgeMisfits(res.Misfits, l.onMisfits)
+	if err != nil {
+		return listing.Page{}, err
+	}
+	l.misfits.Add(misfits)
 	if res.Next, err = nextPosition(res.Next, low, high, l.reverse); err != nil {
 		return listing.Page{}, err
 	}
@@ -214,7 +201,7 @@ func appendPage(dst []byte, items []keys.Item, l *listRequest) []byte {
 		dst = append(dst, l.encode()...)
 		dst = append(dst, '"')
 	}
-	return append(dst, "}\n"...)
+	return append(appendMisfits(dst, l.misfits), "}\n"...)
 }
 
 // appendPageItems appends the beginning of a page, up to the end of its items.

@@ -1432,19 +1432,80 @@ paths:
         "400": {$ref: "#/components/responses/Invalid"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "404":
-          description: "`index_not_found`: no index has this name."
+        "404": {$ref: "#/components/responses/IndexNotFound"}
+        "409": {$ref: "#/components/responses/Misfits"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "429": {$ref: "#/components/responses/OverLimit"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/list:
+    post:
+      operationId: filterKeys
+      tags: [indexes]
+      summary: List the records that pass a filter
+      description: |
+        This is `GET /v1/kv` with a filter. It is a POST so that the values of fields stay out of URLs and logs, and changes nothing.
+        A filtered page examines at most 16,384 records on each node, so it may be short or empty.
+
+        A stream has the misfits in its end line. With `"on_misfits":"fail"`, a stream that has begun is broken off at the first misfit.
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/ListRequest"}
+            example: {prefix: orders/, where: [{field: /state, in: [paid, sent]}]}
+      responses:
+        "200":
+          description: "A page, or with `Accept: application/x-ndjson` a stream."
           content:
-            application/problem+json:
-              schema: {$ref: "#/components/schemas/Problem"}
+            application/json:
+              schema: {$ref: "#/components/schemas/ListPage"}
               example:
-                type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#index_not_found
-                title: Index not found
-                status: 404
-                detail: 'there is no index due; "ringkv index list" shows the indexes'
-                code: index_not_found
-                retryable: false
-        "409": {$ref: "#/components/responses/UpgradePending"}
+                items: [{key: orders/17, value: '{"state":"paid"}', version: 4}]
+            application/x-ndjson:
+              schema: {type: string}
+              example: |
+                {"key":"orders/17","value":"{\"state\":\"paid\"}","version":4}
+                {"end":true,"count":1}
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Misfits"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "429": {$ref: "#/components/responses/OverLimit"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+  /v1/totals:
+    post:
+      operationId: computeTotals
+      tags: [indexes]
+      summary: Count and sum records
+      description: |
+        The token needs `read` for all selected keys, or for the whole prefix of the index. The request changes nothing. All groups are
+        true at one point in time during the request, and sums never round. The result is complete, or an error.
+
+        A total with more than 10,000 groups, or 4 MiB of them, gets 413. A node computes four totals at once. One that has no turn until
+        its timeout gets 503 `overloaded`, and one that does not finish gets 503 `unavailable`.
+      parameters:
+        - $ref: "#/components/parameters/TimeoutMs"
+      requestBody:
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/TotalsRequest"}
+            example: {prefix: ship/, where: [{field: /state, in: [delivered]}], group_by: [{field: /carrier}], of: [{field: /price}]}
+      responses:
+        "200":
+          description: The groups.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Totals"}
+              example:
+                groups: [{by: [dhl], count: 3, of: [{count: 2, sum: 100.1, min: -19.9, max: 120}]}]
+                scanned: 9
+        "400": {$ref: "#/components/responses/Invalid"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/IndexNotFound"}
+        "409": {$ref: "#/components/responses/Misfits"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "429": {$ref: "#/components/responses/OverLimit"}
         "500": {$ref: "#/components/responses/Internal"}
@@ -3505,6 +3566,32 @@ components:
             code: not_found
             retryable: false
             outcome: aborted
+    IndexNotFound:
+      description: "`index_not_found`: no index has this name."
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#index_not_found
+            title: Index not found
+            status: 404
+            detail: 'there is no index due; "ringkv index list" shows the indexes'
+            code: index_not_found
+            retryable: false
+    Misfits:
+      description: >-
+        `misfits`: with `"on_misfits":"fail"`, a record might match, but has a field that does not fit its type. `upgrade_pending`: totals
+        and filters need feature level 18.
+      content:
+        application/problem+json:
+          schema: {$ref: "#/components/schemas/Problem"}
+          example:
+            type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#misfits
+            title: Misfits might match
+            status: 409
+            code: misfits
+            retryable: false
+            misfits: {count: 3, key: inv/6}
     UpgradePending:
       description: "`upgrade_pending`: the request needs a higher feature level than the cluster has."
       content:
@@ -3842,14 +3929,16 @@ components:
         start: {description: "The inclusive lower bound of the next field, also in reverse. No range includes null. A text has at most 256 bytes. It must not be above `end`."}
         end: {description: The exclusive upper bound of that field.}
         misfits: {type: boolean, description: "Selects only the misfits, in the order of their keys. It excludes `equal`, `start` and `end`."}
+        where: {$ref: "#/components/schemas/Where"}
+        on_misfits: {$ref: "#/components/schemas/OnMisfits"}
         reverse: {type: boolean}
         keys_only: {type: boolean}
         limit: {type: integer, minimum: 1, maximum: 1000, default: 100}
         cursor:
           type: string
           description: >-
-            The `next_cursor` of the previous page, from any node. It keeps all members except `limit` and `timeout`, so they may be left
-            out. The cursor of a dropped index gets 400.
+            The `next_cursor` of the previous page, from any node. It needs the same `where` again, and keeps the selection, `reverse` and
+            `keys_only`. The cursor of a dropped index gets 400.
         timeout: {type: string, description: "A duration from 1ms to 60s, such as `2s`."}
     QueryPage:
       description: It has the `prefix` of the index, or `prefix_b64` if that is not valid UTF-8.
@@ -3860,7 +3949,112 @@ components:
           type: array
           items: {$ref: "#/components/schemas/Item"}
         next_cursor: {type: string, description: Absent on the last page.}
+        misfits: {$ref: "#/components/schemas/Misfits"}
         prefix: {type: string}
+        prefix_b64: {type: string, contentEncoding: base64}
+    FieldType: {type: string, enum: [text, number, decimal, time, boolean]}
+    Where:
+      description: Conditions that must all hold. Each has one test, which is `in`, `exists`, or a range with `start`, `end` or both.
+      type: array
+      maxItems: 16
+      items:
+        type: object
+        additionalProperties: false
+        required: [field]
+        properties:
+          field: {type: string, description: A JSON Pointer. Its default type is `text`.}
+          type: {$ref: "#/components/schemas/FieldType"}
+          in: {type: array, minItems: 1, maxItems: 100, items: {}, description: The field equals one of these. Null also finds an absent field.}
+          start: {description: The inclusive lower bound. No range includes null.}
+          end: {description: The exclusive upper bound.}
+          exists: {type: boolean, description: "The member is present, even as null, or it is absent."}
+    OnMisfits:
+      description: >-
+        What happens if a record might match, but a field that the request uses does not fit its type. `fail` gives 409, and is the default
+        of totals. `report` gives the result without these records, and is the default of listings and queries.
+      type: string
+      enum: [fail, report]
+    Misfits:
+      description: The misfits that might match. A page has only those that no earlier page has reported.
+      type: object
+      required: [count]
+      properties:
+        count: {type: integer, minimum: 1, maximum: 1000}
+        key: {type: string, description: The key of one of them.}
+        key_b64: {type: string, contentEncoding: base64}
+    ListRequest:
+      description: The parameters of `GET /v1/kv`, and a filter. `where` excludes a delimiter, and a cursor needs the same `where` again.
+      type: object
+      additionalProperties: false
+      properties:
+        prefix: {type: string}
+        prefix_b64: {type: string, contentEncoding: base64}
+        start: {type: string}
+        start_b64: {type: string, contentEncoding: base64}
+        end: {type: string}
+        end_b64: {type: string, contentEncoding: base64}
+        delimiter: {type: string}
+        delimiter_b64: {type: string, contentEncoding: base64}
+        reverse: {type: boolean}
+        keys_only: {type: boolean}
+        consistency: {type: string, enum: [linearizable, snapshot]}
+        limit: {type: integer, minimum: 1, maximum: 1000}
+        cursor: {type: string}
+        timeout: {type: string, description: "A duration from 1ms to 60s, such as `2s`."}
+        where: {$ref: "#/components/schemas/Where"}
+        on_misfits: {$ref: "#/components/schemas/OnMisfits"}
+    TotalsRequest:
+      description: It selects keys as a listing does, or with `index` a range of that index as a query does.
+      type: object
+      additionalProperties: false
+      properties:
+        prefix: {type: string}
+        prefix_b64: {type: string, contentEncoding: base64}
+        index: {type: string}
+        equal: {type: array, maxItems: 4, items: {}, description: The values of the leading fields of the index.}
+        start: {description: "The inclusive lower bound: a whole key, or with `index` a value of the next field."}
+        start_b64: {type: string, contentEncoding: base64}
+        end: {description: The exclusive upper bound.}
+        end_b64: {type: string, contentEncoding: base64}
+        where: {$ref: "#/components/schemas/Where"}
+        on_misfits: {$ref: "#/components/schemas/OnMisfits"}
+        group_by: {type: array, maxItems: 4, items: {$ref: "#/components/schemas/TotalsField"}, description: The default type is `text`.}
+        of: {type: array, maxItems: 8, items: {$ref: "#/components/schemas/TotalsField"}, description: The default type is `number`.}
+        timeout: {type: string, description: "A duration from 1ms to 60s, which is the default."}
+    TotalsField:
+      type: object
+      additionalProperties: false
+      required: [field]
+      properties:
+        field: {type: string, description: A JSON Pointer.}
+        type: {$ref: "#/components/schemas/FieldType"}
+    Totals:
+      description: Numbers have no exponent and no trailing zeros in their fraction. Parse them as decimals. Times are in UTC.
+      type: object
+      required: [groups, scanned]
+      properties:
+        groups:
+          description: They sort as in an index. Without `group_by` there is exactly one, even if it is empty.
+          type: array
+          items:
+            type: object
+            required: [by, count, of]
+            properties:
+              by: {type: array, items: {}, description: The values of the fields in `group_by`. Null forms a group.}
+              count: {type: integer}
+              of:
+                type: array
+                items:
+                  type: object
+                  required: [count, min, max]
+                  properties:
+                    count: {type: integer, description: "The number of values that are not null. If it is 0, the other members are null."}
+                    sum: {description: Only for the types `number` and `decimal`.}
+                    min: {}
+                    max: {}
+        scanned: {type: integer, description: "The number of selected records, before the filter."}
+        misfits: {$ref: "#/components/schemas/Misfits"}
+        prefix: {type: string, description: "That of the index, if the request has one."}
         prefix_b64: {type: string, contentEncoding: base64}
     WatchPosition:
       type: object

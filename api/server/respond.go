@@ -75,9 +75,9 @@ func isWrite(method string) bool {
 	return method == http.MethodPut || method == http.MethodPatch || method == http.MethodDelete || method == http.MethodPost
 }
 
-// writes is isWrite for a request whose path may be that of a query.
+// writes is isWrite for a request whose path may be that of a query, a listing or a total.
 func writes(method, path string) bool {
-	return isWrite(method) && (method != http.MethodPost || !isIndexQuery(path))
+	return isWrite(method) && (method != http.MethodPost || !postsToRead(path))
 }
 
 // fail responds with err. If the response has begun, it can only close the connection.

@@ -43,13 +43,13 @@ func (h *listHandler) streamPages(c *echo.Context, l *listRequest, long *longReq
 	defer h.bodies.release(buf)
 	credential := h.access.credential(r)
 	for count := 0; ; {
-		if credential != "" && count > 0 {
+		if credential != "" && l.continued {
 			if _, err := h.access.authenticate(r.Context(), credential); err != nil {
 				return err
 			}
 		}
 		res, err := h.page(r, l, l.remaining(count))
-		for since := time.Now(); count > 0 && l.mayRepeat(err) && l.mayWait(r, since, h.cfg.WriteTimeout); {
+		for since := time.Now(); l.continued && l.mayRepeat(err) && l.mayWait(r, since, h.cfg.WriteTimeout); {
 			routine.Sleep(r.Context(), overloadPause)
 			res, err = h.page(r, l, l.remaining(count))
 		}
@@ -61,7 +61,7 @@ func (h *listHandler) streamPages(c *echo.Context, l *listRequest, long *longReq
 		items, values := detachItems(res.Items, l.keysOnly)
 		*buf = appendLines((*buf)[:0], items, l.keysOnly)
 		if last {
-			*buf = appendEnd(*buf, count)
+			*buf = appendListingEnd(*buf, count, l.misfits)
 		}
 		long.allowWrite(h.cfg.WriteTimeout)
 		l.memory.Claim.Set(values.memory(*buf))
@@ -107,10 +107,12 @@ func appendLines(dst []byte, items []keys.Item, keysOnly bool) []byte {
 	return dst
 }
 
-func appendEnd(dst []byte, count int) []byte {
+func appendEnd(dst []byte, count int) []byte { return appendListingEnd(dst, count, api.Misfits{}) }
+
+func appendListingEnd(dst []byte, count int, misfits api.Misfits) []byte {
 	dst = append(dst, `{"end":true,"count":`...)
 	dst = strconv.AppendInt(dst, int64(count), 10)
-	return append(dst, "}\n"...)
+	return append(appendMisfits(dst, misfits), "}\n"...)
 }
 
 // wantsStream reports whether the Accept header asks for a stream: it contains the media type of streams, with at

@@ -18,11 +18,18 @@ type Query struct {
 
 // Bounds returns the positions [low, high) that a query selects. low may be above high. Error: *InputError.
 func (x *Index) Bounds(q Query) (low, high []byte, err error) {
+	low, high, err = x.CursorBounds(q)
+	return low, x.EndBeforeUnfit(low, high), err
+}
+
+// CursorBounds is Bounds as cursors have them, so that the nodes of all releases can continue a query. A range without an end may reach
+// beyond the values of its field there.
+func (x *Index) CursorBounds(q Query) (low, high []byte, err error) {
 	if err := x.checkShape(q); err != nil {
 		return nil, nil, err
 	}
 	if q.Misfits {
-		return []byte{tagMisfit}, []byte{tagMisfit + 1}, nil
+		return AllMisfits().Low, AllMisfits().High, nil
 	}
 	var equal []byte
 	for i, value := range q.Equal {
@@ -38,8 +45,25 @@ func (x *Index) Bounds(q Query) (low, high []byte, err error) {
 	if q.Start != nil || q.End != nil {
 		low, high, err = x.Fields[len(q.Equal)].Range(q.Start, q.End, "")
 		low, high = slices.Concat(equal, low), slices.Concat(equal, high)
+		if q.End == nil && len(equal) > 0 {
+			high = codec.PrefixEnd(equal)
+		}
 	}
 	return low, high, err
+}
+
+// EndBeforeUnfit returns the high of Bounds for the result of CursorBounds: a range without an end stops before the unfit fields.
+func (x *Index) EndBeforeUnfit(low, high []byte) []byte {
+	rest := low
+	for _, f := range x.Fields {
+		if _, rest, _ = CutField(f.Type, rest); len(rest) == 0 {
+			break
+		}
+		if equal := low[:len(low)-len(rest)]; bytes.Equal(high, codec.PrefixEnd(equal)) {
+			return AppendUnfit(slices.Clip(equal))
+		}
+	}
+	return high
 }
 
 // Range returns the encodings [low, high) of the field's values from start to end. These are JSON text, or nil for no bound. No range

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/ringkv/ringkv/cluster/requests/indexes"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/fieldindex"
@@ -61,9 +62,8 @@ func (s *store) ListIndexes(context.Context) (all []fieldindex.Status, _ error) 
 	defer v.Close()
 	bytes := must(indexing.NewReader(v).Usage(only))
 	for _, x := range s.indexes.Indexes {
-		low, high, _ := x.Bounds(fieldindex.Query{Misfits: true}) // valid for every index
-		misfits := must(s.query(x, listing.List{Start: low, End: high, Limit: fieldindex.MaxMisfits, KeysOnly: true}))
-		all = append(all, fieldindex.Status{Definition: x.Definition, HasBeenReady: true, Bytes: bytes[x.ID], Misfits: len(misfits.Items)})
+		misfits := must(indexes.CountMisfits(v, x, []ring.PartitionID{only}))
+		all = append(all, fieldindex.Status{Definition: x.Definition, HasBeenReady: true, Bytes: bytes[x.ID], Misfits: misfits})
 	}
 	return all, nil
 }
@@ -92,6 +92,7 @@ func (s *store) query(x *fieldindex.Index, q listing.List) (listing.Page, error)
 	v := s.engine.View()
 	defer v.Close()
 	o := storage.ScanOptions{Start: q.Start, End: q.End, Limit: q.Limit, MaxBytes: q.MaxBytes, KeysOnly: q.KeysOnly, Reverse: q.Reverse}
+	q.Filter.Apply(&o, listing.MaxExamined)
 	all := func(ring.PartitionID) bool { return true }
 	found, next, err := storage.ScanFieldIndex(v, x, storage.IndexScanOptions{ScanOptions: o, Partitions: all})
 	page := listing.Page{Next: next}
@@ -103,5 +104,9 @@ func (s *store) query(x *fieldindex.Index, q listing.List) (listing.Page, error)
 	if q.Reverse {
 		slices.Reverse(page.Items)
 	}
+	if err == nil && q.Filter != nil {
+		page.Misfits, err = indexes.FindMisfits(v, x, all, q.Filter)
+	}
+	page.TakeMisfits(func(it *listing.Item) []byte { return it.Key })
 	return page, err
 }

@@ -56,6 +56,9 @@ type Cluster interface {
 	Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error)
 	// List returns up to limit keys with a prefix, from start on, and where the others begin; nil if there are none.
 	List(ctx context.Context, prefix, start []byte, limit int) (keys []Listed, next []byte, err error)
+	// Count returns the number of keys with a prefix, except those with some longer prefixes. It returns api.ErrUpgradePending while the
+	// nodes cannot count.
+	Count(ctx context.Context, prefix []byte, except [][]byte) (int64, error)
 	// CheckKey returns an error if a key is empty or too long, and CheckValue if a value of n bytes is too large.
 	CheckKey(key []byte) error
 	CheckValue(n int) error

@@ -3,7 +3,9 @@ package keyspace
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -129,10 +131,48 @@ func (db *DB) Keys(ctx context.Context, l Listing) (all [][]byte, err error) {
 	return all, err
 }
 
-// Count returns the number of keys in a listing.
+// Count returns the number of keys in the scope of a listing. It lists a few, because only a listing lets the keys expire that have just
+// passed their deadlines. The leaders count many.
 func (db *DB) Count(ctx context.Context, l Listing) (n int64, err error) {
+	if few, err := db.countByListing(ctx, l, api.MaxListLimit); !errors.Is(err, errManyKeys) {
+		return few, err
+	}
+	for _, prefix := range l.Scope.And(Scope{l.Database.Prefix()}) {
+		part, err := db.countPrefix(ctx, l.Database, prefix)
+		if errors.Is(err, api.ErrUpgradePending) {
+			return db.countByListing(ctx, l, math.MaxInt64)
+		}
+		if err != nil {
+			return 0, ErrorOf(err, false)
+		}
+		n += part
+	}
+	return n, nil
+}
+
+// countPrefix counts the stored keys with a prefix that belong to a database. Database 0 has all keys that no other one has.
+func (db *DB) countPrefix(ctx context.Context, database keyformat.RedisDatabase, prefix string) (int64, error) {
+	if keyformat.RedisDatabaseOf([]byte(prefix)) != database {
+		return 0, nil
+	}
+	var except [][]byte
+	for other := keyformat.RedisDatabase(1); database == 0 && other < keyformat.RedisDatabases; other++ {
+		if strings.HasPrefix(other.Prefix(), prefix) {
+			except = append(except, []byte(other.Prefix()))
+		}
+	}
+	return db.store.Count(ctx, []byte(prefix), except)
+}
+
+var errManyKeys = errors.New("too many keys to count by a listing")
+
+// countByListing returns errManyKeys once it has reached a limit.
+func (db *DB) countByListing(ctx context.Context, l Listing, limit int64) (n int64, err error) {
 	err = db.eachPage(ctx, l, func(keys [][]byte) (int64, error) {
 		n += int64(len(keys))
+		if n >= limit {
+			return 0, errManyKeys
+		}
 		return 0, nil
 	})
 	if err != nil && n > 0 && timeLeft(ctx) <= 0 {

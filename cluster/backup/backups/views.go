@@ -252,6 +252,7 @@ func (b *Views) confirm(ctx context.Context, led []worker.Led) error {
 	for i, l := range led {
 		partitions[i] = l.Partition
 	}
+	b.cfg.Executor.NoteReads()
 	confirmed, err := b.cfg.Executor.ConfirmAll(ctx, partitions)
 	if err == nil && len(confirmed.Refused) > 0 {
 		return confirmed.Refused[0].Err

@@ -99,6 +99,13 @@ func (r *reads) currentLed() *ledSet {
 	return r.led
 }
 
+// NoteReads reports that a client reads this node's partitions after a confirmation of all of them. That alone does not count as a request,
+// or a total would have to give way to itself.
+func (e *Executor) NoteReads() { e.reads.used.Store(true) }
+
+// Idle reports whether this node has had no request for about a second, neither as a leader nor as a follower.
+func (e *Executor) Idle() bool { return e.loop.idle.Load() }
+
 // Leading returns which of the partitions this node believes to lead, without a confirmation.
 func (e *Executor) Leading(partitions []ring.PartitionID) Leaderships {
 	r := e.reads
@@ -188,7 +195,6 @@ func (e *Executor) confirmCovered(
 			return readindex.ErrUnconfirmed
 		}
 		led = r.currentLed()
-		r.used.Store(true)
 		for _, p := range partitions {
 			if !led.partitions.Has(p) {
 				c.Refused = append(c.Refused, Refusal{p, r.refusal(p)})

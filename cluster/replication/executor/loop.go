@@ -42,6 +42,7 @@ type loop struct {
 	queueBytes int
 
 	paused  atomic.Bool  // the raft groups stand still
+	idle    atomic.Bool  // as of the last tick
 	writing atomic.Int64 // bytes of the commands that were submitted and not answered yet
 	turnAt  atomic.Int64 // now at the begin of the last turn; there is one at every tick
 
@@ -122,6 +123,7 @@ func (l *loop) run(ctx context.Context) (err error) {
 			if l.reads.used.Swap(false) {
 				l.worker.NoteReads()
 			}
+			l.idle.Store(l.worker.Idle())
 			// Ticks missed while the process was paused are not made up: it must read the messages of the other nodes
 			// before it may conclude that they are silent.
 			next = now + l.tick

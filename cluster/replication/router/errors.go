@@ -56,8 +56,8 @@ const (
 	statusRestoring  uint8 = 12
 	statusCorrupt    uint8 = 13 // body: the reason
 	statusSuspended  uint8 = 14
-	statusBuilding   uint8 = 15 // only for NumberQuery, like the next one
-	statusBlocked    uint8 = 16 // body: the ID of a transaction
+	statusBuilding   uint8 = 15 // only for NumberQuery and NumberTotals
+	statusBlocked    uint8 = 16 // only for NumberQuery; body: the ID of a transaction
 )
 
 // wireError is an error that travels as a status without a body.

@@ -80,8 +80,9 @@ const (
 	NumberVacuumProgress Number = 53 // nothing → how far the leader of the metadata group is with a vacuum, as JSON
 
 	NumberDefinitions Number = 54 // as NumberScan, but only for the keys that may define consumer groups; since level 18
+	NumberTotals      Number = 55 // unused partition, a total of an open view as JSON → its groups; since level 18
 
-	maxNumber = NumberDefinitions
+	maxNumber = NumberTotals
 )
 
 // Method is one kind of request: how it travels, and how a node executes it on its own replicas.

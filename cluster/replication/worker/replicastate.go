@@ -85,3 +85,6 @@ func (h *host) publish() {
 
 // NoteReads reports that clients have read keys that this node leads. The worker itself does not see most reads.
 func (w *Worker) NoteReads() { w.janitor.noteRequest() }
+
+// Idle reports whether no client has sent a request for about a second.
+func (w *Worker) Idle() bool { return w.janitor.idle() }

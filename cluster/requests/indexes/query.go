@@ -63,18 +63,6 @@ func (r *Reader) Page(ctx context.Context, x *fieldindex.Index, l listing.List) 
 	return r.cfg.Lister.ListBy(ctx, order{r, x}, l)
 }
 
-// CountMisfits counts the misfits of an index in some partitions of a view, up to fieldindex.MaxMisfits. The first ones of the whole index
-// are among the first entries of every node. So the sum over all leaders reaches that limit, although each scan ends early.
-func CountMisfits(v engine.View, x *fieldindex.Index, partitions []ring.PartitionID) (int, error) {
-	low, high, err := x.Bounds(fieldindex.Query{Misfits: true})
-	if err != nil || len(partitions) == 0 {
-		return 0, err
-	}
-	o := storage.ScanOptions{Start: low, End: high, Limit: fieldindex.MaxMisfits, KeysOnly: true}
-	found, _, err := storage.ScanFieldIndex(v, x, storage.IndexScanOptions{ScanOptions: o, Partitions: setOf(partitions, nil).Has})
-	return len(found), err
-}
-
 func setOf(partitions, except []ring.PartitionID) (set executor.PartitionSet) {
 	for _, p := range partitions {
 		if !slices.Contains(except, p) {
@@ -94,8 +82,22 @@ func (o order) ID() fieldindex.ID { return o.index.ID }
 
 func (o order) KeyAt(position []byte) []byte { return o.index.KeyAt(position) }
 
-func (o order) BelongsAt(position []byte, it *storage.Item) bool {
-	return new(fieldindex.Encoder).BelongsAt(o.index, position, it.Value, it.ContentType)
+// BelongsAt goes by the legacy rules too if the query has no Filter, as below feature.Totals.
+func (o order) BelongsAt(position []byte, it *storage.Item, f *listing.Filter) bool {
+	e := new(fieldindex.Encoder)
+	if f == nil {
+		return o.belongsByAnyRules(e, position, it)
+	}
+	return e.BelongsAt(o.index, position, it.Value, it.ContentType)
+}
+
+func (o order) belongsByAnyRules(e *fieldindex.Encoder, position []byte, it *storage.Item) bool {
+	for _, e.Legacy = range [...]bool{false, true} {
+		if e.BelongsAt(o.index, position, it.Value, it.ContentType) {
+			return true
+		}
+	}
+	return false
 }
 
 func (o order) Await(ctx context.Context, led *executor.Leaderships) error {
@@ -111,45 +113,67 @@ func (o order) Await(ctx context.Context, led *executor.Leaderships) error {
 	return nil
 }
 
-func (o order) Scan(v engine.View, partitions []ring.PartitionID, options storage.IndexScanOptions) (
-	found []storage.IndexedItem, next []byte, later []ring.PartitionID, err error,
+func (o order) Scan(v engine.View, partitions []ring.PartitionID, options storage.IndexScanOptions, f *listing.Filter) (
+	found listing.Scanned, err error,
 ) {
-	if later, err = indexing.NewReader(v).Check(o.index.ID, partitions); err != nil {
-		return nil, nil, nil, o.refusal(err)
+	if found.Later, err = indexing.NewReader(v).Check(o.index.ID, partitions); err != nil {
+		return found, o.Refusal(o.index, err)
 	}
-	selected := setOf(partitions, later)
+	selected := setOf(partitions, found.Later)
 	var last ring.PartitionID
 	options.Partitions = func(p ring.PartitionID) bool {
 		last = p
 		return selected.Has(p)
 	}
-	found, next, err = storage.ScanFieldIndex(v, o.index, options)
+	found.Items, found.Next, err = storage.ScanFieldIndex(v, o.index, options)
+	if err == nil && f != nil {
+		found.Misfits, err = o.misfits(v, found.Items, options.Partitions, *f)
+	}
 	if errors.Is(err, engine.ErrCorrupt) {
 		o.cfg.Corrupt(last, err)
 	}
-	return found, next, later, o.refusal(err)
+	return found, o.Refusal(o.index, err)
+}
+
+// misfits returns the misfits in the spans of a filter. Until this node has converted the entries of the index, it cannot tell where a
+// misfit belongs. So each of them might match, and none that is in the wrong place stays among the items.
+func (o order) misfits(v engine.View, found []storage.IndexedItem, selected func(ring.PartitionID) bool, f listing.Filter) (
+	fieldindex.Misfits, error,
+) {
+	encoding, err := indexing.NewReader(v).Encoding(o.index.ID)
+	if err == nil && encoding != indexing.Current {
+		if len(f.MisfitSpans) > 0 {
+			f.MisfitSpans = []fieldindex.Span{fieldindex.AllMisfits()}
+		}
+		err = markUnconverted(v, o.index, found, selected)
+	}
+	if err != nil {
+		return fieldindex.Misfits{}, err
+	}
+	return FindMisfits(v, o.index, selected, &f)
 }
 
 func (o order) Check(items []listing.Item) error {
 	var e fieldindex.Encoder
 	for i := range items {
-		if it := &items[i]; it.Value != nil && !e.BelongsAt(o.index, it.Key, it.Value, it.ContentType) {
-			return o.refusal(fmt.Errorf("%w: an entry of partition %d contradicts the value of its record", fieldindex.ErrDamaged, it.Partition))
+		if it := &items[i]; it.Value != nil && !o.belongsByAnyRules(&e, it.Key, &it.Item) {
+			const detail = "%w: an entry of partition %d contradicts the value of its record"
+			return o.Refusal(o.index, fmt.Errorf(detail, fieldindex.ErrDamaged, it.Partition))
 		}
 	}
 	return nil
 }
 
-// refusal has damaged indexes built again, and returns the error for the query. Many queries may meet the same damage, so each one
-// rebuilds only if the node has not discarded its entries since.
-func (o order) refusal(err error) error {
+// Refusal has damaged indexes built again, and returns the error for a request that has read x. Many requests may meet the same damage,
+// so each one rebuilds only if the node has not discarded its entries since.
+func (r *Reader) Refusal(x *fieldindex.Index, err error) error {
 	if !errors.Is(err, fieldindex.ErrDamaged) {
 		return err
 	}
-	o.cfg.Executor.Do(func(w *worker.Worker) {
+	r.cfg.Executor.Do(func(w *worker.Worker) {
 		progress, _ := w.IndexProgress()
-		if slices.ContainsFunc(progress, func(p fieldindex.Progress) bool { return p.ID == o.index.ID && p.Percent > 0 }) {
-			o.cfg.Logger.Error("the field indexes are damaged; building them again", "index", o.index.Name, "err", err)
+		if slices.ContainsFunc(progress, func(p fieldindex.Progress) bool { return p.ID == x.ID && p.Percent > 0 }) {
+			r.cfg.Logger.Error("the field indexes are damaged; building them again", "index", x.Name, "err", err)
 			w.RebuildFieldIndexes()
 		}
 	})

@@ -56,6 +56,7 @@ type Executor interface {
 	SkipConfirmation(g *executor.GroupRead) bool
 	ApplyAll(commands []executor.Command, wait time.Duration, done func(tag int, res command.Result, err error))
 	HurryPurges()
+	NoteReads()
 	Do(fn func(*worker.Worker)) bool
 	Started() bool
 	Stalled() bool

@@ -8,6 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -28,7 +29,7 @@ const (
 )
 
 // append encodes, behind two unused bytes: a byte of flags, Limit, MaxBytes, Start, End, with scanFolders Delimiter and PrefixBytes, with
-// scanEntries these, the number of partitions, and each as a u16.
+// scanEntries these, the number of partitions, and each as a u16. The Filter follows if there is one.
 func (r *scanRequest) append(dst []byte) []byte {
 	flag := func(bit byte, set bool) byte { return bit * codec.BoolByte(set) }
 	dst = append(dst, 0, 0, flag(scanKeysOnly, r.KeysOnly)|flag(scanHasEnd, r.End != nil)|flag(scanOmit, r.omit)|
@@ -42,7 +43,11 @@ func (r *scanRequest) append(dst []byte) []byte {
 	if r.entries > 0 {
 		dst = binary.AppendUvarint(dst, uint64(r.entries))
 	}
-	return keys.AppendPartitions(dst, r.partitions)
+	dst = keys.AppendPartitions(dst, r.partitions)
+	if r.Filter != nil {
+		dst = r.Filter.append(dst)
+	}
+	return dst
 }
 
 func decodeScanRequest(b []byte) (req scanRequest, err error) {
@@ -63,12 +68,16 @@ func decodeScanRequest(b []byte) (req scanRequest, err error) {
 		req.entries = int(d.UpTo(maxEntries))
 	}
 	req.partitions, req.witnessed = keys.NextPartitions(&d), flags&scanWitnessed != 0
+	if len(d.Rest) > 0 {
+		req.Filter = nextFilter(&d)
+	}
 	return keys.Decoded(&d, req)
 }
 
 // append encodes a byte, 1 if Next follows; the number of partitions that are not led, and each with its leader; then items to the end.
 // If the request has omit, each item is followed by the length of its value if that is omitted, else 0. If it has sizes, the length of
-// the value follows. If it has witnessed, the testimony comes before all that.
+// the value follows. If it has witnessed, the testimony comes before all that. If it has a Filter, Misfits come before the items, and each
+// item ends with a byte that is 1 for a misfit.
 func (r *scanResponse) append(dst []byte, req *scanRequest) []byte {
 	if req.witnessed {
 		dst = r.testimony.append(dst)
@@ -81,6 +90,9 @@ func (r *scanResponse) append(dst []byte, req *scanRequest) []byte {
 	for i, p := range r.notLed {
 		dst = codec.AppendUvarints(dst, uint64(p), uint64(r.leaders[i]))
 	}
+	if req.Filter != nil {
+		dst = r.Misfits.Append(dst)
+	}
 	for i := range r.Items {
 		dst = keys.AppendItem(dst, &r.Items[i])
 		if req.omit {
@@ -88,6 +100,9 @@ func (r *scanResponse) append(dst []byte, req *scanRequest) []byte {
 		}
 		if req.sizes {
 			dst = binary.AppendUvarint(dst, uint64(r.Items[i].Size))
+		}
+		if req.Filter != nil {
+			dst = append(dst, codec.BoolByte(r.Items[i].Misfit))
 		}
 	}
 	return dst
@@ -113,6 +128,9 @@ func decodeScanResponse(b []byte, req *scanRequest) (resp scanResponse, err erro
 	for n := d.Uvarint(); n > 0 && d.Err == nil; n-- {
 		resp.notLed, resp.leaders = append(resp.notLed, keys.NextPartition(&d)), append(resp.leaders, ring.NodeID(d.Uint32()))
 	}
+	if req.Filter != nil {
+		resp.Misfits = fieldindex.NextMisfits(&d)
+	}
 	for len(d.Rest) > 0 {
 		it := keys.NextItem(&d)
 		if req.omit {
@@ -123,6 +141,7 @@ func decodeScanResponse(b []byte, req *scanRequest) (resp scanResponse, err erro
 		} else if req.KeysOnly {
 			it.Size = -1
 		}
+		it.Misfit = req.Filter != nil && d.Bool()
 		if resp.Items == nil { // the others are likely to be as long
 			resp.Items = make([]Item, 0, min(req.Limit, 2+len(d.Rest)/(sizeOf(&it)+1)))
 		}

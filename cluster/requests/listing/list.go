@@ -14,6 +14,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/requests/pinned"
 	"github.com/ringkv/ringkv/cluster/requests/rangecut"
 	"github.com/ringkv/ringkv/internal/feature"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/internal/load/budget"
 	"github.com/ringkv/ringkv/internal/sched"
 	"github.com/ringkv/ringkv/ring"
@@ -46,13 +47,19 @@ type List struct {
 	// Definitions selects the keys that may define consumer groups: see Groups. It excludes Reverse, Snapshot and a Delimiter.
 	Definitions bool
 
-	order Order // see ListBy; nil for the order of the keys
+	// Filter is nil if the page has all keys of its range. It excludes a Delimiter and Definitions.
+	Filter *Filter
+
+	order   Order // see ListBy; nil for the order of the keys
+	sharers int   // the scans of a node that share MaxExamined; 0 stands for 1
 }
 
 // Page is the result of a List. Next is the Start of the next page, or its End with Reverse; nil after the last page.
 type Page struct {
 	Items []Item
 	Next  []byte
+	// Misfits might match the Filter. The items lack them.
+	Misfits fieldindex.Misfits
 }
 
 // Lister reads pages of keys over all partitions.
@@ -73,7 +80,7 @@ type Lister struct {
 func New(cfg Config, store *keys.Store) *Lister {
 	r := &Lister{cfg: cfg, store: store, rereads: semaphore.NewWeighted(sharedRereads)}
 	r.views = pinned.New[*rangecut.View](pinned.Config{
-		Context: r.cfg.Context, Go: r.cfg.Go, DiskUsage: r.cfg.DiskUsage, MaxIdle: maxViewIdle, ErrNoView: errNoView,
+		Context: r.cfg.Context, Go: r.cfg.Go, DiskUsage: r.cfg.DiskUsage, MaxIdle: maxViewIdle, ErrNoView: ErrNoView,
 		Memory: cmp.Or(r.cfg.Views, budget.New(budget.MinBytes).Views),
 	})
 	r.cfg.Router.Handle(router.NumberScan, r.handleScan)
@@ -91,10 +98,7 @@ func (r *Lister) List(ctx context.Context, l List) (page Page, err error) {
 	if r.cfg.Router.State() == nil {
 		return Page{}, router.ErrNotMember
 	}
-	var partitions []ring.PartitionID
-	if ring.HasTag(l.Prefix) { // all keys of the range have that tag (L1)
-		partitions = []ring.PartitionID{r.cfg.Router.Ring().Partition(l.Prefix)}
-	}
+	partitions := r.partitionsOf(l.Prefix)
 	switch {
 	case l.Snapshot:
 		page, err = r.snapshot(ctx, partitions, l)
@@ -103,14 +107,24 @@ func (r *Lister) List(ctx context.Context, l List) (page Page, err error) {
 	default:
 		page, err = r.ListIn(ctx, partitions, l)
 	}
+	page.TakeMisfits(l.keyOf)
 	page.detach(budget.Of(ctx).Bytes())
 	return page, err
+}
+
+// partitionsOf returns the partitions that may have keys with a prefix; nil stands for all.
+func (r *Lister) partitionsOf(prefix []byte) []ring.PartitionID {
+	if ring.HasTag(prefix) { // all these keys have that tag (L1)
+		return []ring.PartitionID{r.cfg.Router.Ring().Partition(prefix)}
+	}
+	return nil
 }
 
 // ListIn reads one page of the keys in some partitions; nil stands for all.
 func (r *Lister) ListIn(ctx context.Context, partitions []ring.PartitionID, l List) (Page, error) {
 	page, err := r.scanAll(ctx, partitions, l, l.entries())
-	if err == nil && page.Next != nil && len(page.Items) < l.Limit && !l.Short && l.Delimiter == "" && l.entries() > 0 && partitions == nil {
+	mayBeShort := l.Short || l.Delimiter != "" || l.Filter.selects()
+	if err == nil && page.Next != nil && len(page.Items) < l.Limit && !mayBeShort && l.entries() > 0 && partitions == nil {
 		err = r.fill(ctx, &page, l)
 	}
 	if err == nil {
@@ -130,6 +144,9 @@ func (r *Lister) fill(ctx context.Context, page *Page, l List) error {
 	rest.Limit, rest.MaxBytes = l.Limit-len(page.Items), l.MaxBytes-itemBytes(page.Items)
 	if rest.MaxBytes <= 0 {
 		return nil
+	}
+	if l.Filter != nil {
+		rest.Filter = new(Filter) // the page has the misfits of its spans
 	}
 	more, err := r.scanAll(ctx, nil, rest, maxEntries)
 	page.Items, page.Next = append(page.Items, more.Items...), more.Next
@@ -269,6 +286,7 @@ func merge(parts []Page, l List) Page {
 	}
 	var page Page
 	for _, p := range parts {
+		page.Misfits.Merge(p.Misfits)
 		if len(p.Items) == count {
 			page.Items = p.Items
 		} else {

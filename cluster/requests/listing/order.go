@@ -24,16 +24,22 @@ type Order interface {
 	ID() fieldindex.ID
 	// Await returns once every later view has all acknowledged writes of the partitions of led. It may add to led.Refused.
 	Await(ctx context.Context, led *executor.Leaderships) error
-	// Scan is storage.ScanIndex over some partitions, which it selects itself. It leaves out those that it returns as later, and the
-	// listing asks for them again.
-	Scan(v engine.View, partitions []ring.PartitionID, o storage.IndexScanOptions) (found []storage.IndexedItem, next []byte,
-		later []ring.PartitionID, err error)
+	// Scan is storage.ScanIndex over some partitions, which it selects itself. o has the conditions of f, which may be nil.
+	Scan(v engine.View, partitions []ring.PartitionID, o storage.IndexScanOptions, f *Filter) (Scanned, error)
 	// Check returns an error unless each value of a node's page belongs at its position. They were read from the view of the Scan.
 	Check(items []Item) error
 	// KeyAt returns the key in a position.
 	KeyAt(position []byte) []byte
-	// BelongsAt reports whether an item with its value has a position.
-	BelongsAt(position []byte, it *storage.Item) bool
+	// BelongsAt reports whether an item with its value has a position. f is the Filter of the listing, and may be nil.
+	BelongsAt(position []byte, it *storage.Item, f *Filter) bool
+}
+
+// Scanned is the result of Order.Scan.
+type Scanned struct {
+	Items   []storage.IndexedItem
+	Next    []byte
+	Misfits fieldindex.Misfits // in the spans of the Filter
+	Later   []ring.PartitionID // were left out; the listing asks for them again
 }
 
 // ServeOrders lets other nodes list in the Orders that find returns. It returns nil for one that this node does not know. ServeOrders
@@ -80,9 +86,9 @@ func (l *List) keyOf(it *Item) []byte {
 	return l.order.KeyAt(it.Key)
 }
 
-// replacement returns an item that was read again in place of old, or engine.ErrNotFound if its value now belongs elsewhere.
+// replacement returns an item that was read again in place of old, or engine.ErrNotFound if its value no longer belongs there.
 func (l *List) replacement(old *Item, now Item) (Item, error) {
-	if l.order != nil && !l.order.BelongsAt(old.Key, &now.Item) {
+	if l.order != nil && !l.order.BelongsAt(old.Key, &now.Item, l.Filter) || !l.Filter.keeps(&now.Item) {
 		return Item{}, engine.ErrNotFound
 	}
 	now.Key = old.Key
@@ -91,6 +97,7 @@ func (l *List) replacement(old *Item, now Item) (Item, error) {
 
 // scanOrdered is scanLocal for a listing in an Order. req.order is nil if this node does not know it.
 func (r *Lister) scanOrdered(ctx context.Context, req scanRequest) (resp scanResponse, err error) {
+	r.cfg.Executor.NoteReads()
 	led, err := r.confirmScan(ctx, &req, &resp.testimony)
 	if err == nil && req.order != nil {
 		err = req.order.Await(ctx, &led)
@@ -126,15 +133,16 @@ func (r *Lister) scanOrdered(ctx context.Context, req scanRequest) (resp scanRes
 
 func (r *Lister) scanOrderedView(ctx context.Context, v engine.View, req *scanRequest, resp *scanResponse) error {
 	o := storage.IndexScanOptions{ScanOptions: r.scanOptions(&req.List, nil, admitItems(ctx, req.partitions...)), MaxEntries: req.entries}
-	found, next, later, err := req.order.Scan(v, req.partitions, o)
+	found, err := req.order.Scan(v, req.partitions, o, req.Filter)
 	if err != nil {
 		return err
 	}
-	for _, p := range later {
+	for _, p := range found.Later {
 		resp.notLed = append(resp.notLed, p)
 		resp.leaders = append(resp.leaders, r.cfg.Router.Self())
 	}
-	resp.Page = merge([]Page{r.pageOf(v, found, next)}, req.List)
+	resp.Page = merge([]Page{r.pageOf(v, found.Items, found.Next)}, req.List)
+	resp.Misfits = found.Misfits
 	if err := r.readValues(ctx, v, req, resp); err != nil {
 		return err
 	}

@@ -47,6 +47,7 @@ const minPartBytes = 64 << 10
 // scanLocal reads those of the requested partitions that this node leads.
 func (r *Lister) scanLocal(ctx context.Context, req scanRequest) (resp scanResponse, err error) {
 	var locked []executor.LockedPartition
+	r.cfg.Executor.NoteReads()
 	led, err := r.confirmScan(ctx, &req, &resp.testimony)
 	if err == nil {
 		locked, err = r.cfg.Executor.Locks(ctx, &led, req.Start, req.End)
@@ -111,7 +112,7 @@ func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.
 		return err
 	}
 	resp.Page = merge(parts, req.List)
-	if err := r.getLockedValues(ctx, locked, &resp.Page); err != nil {
+	if err := r.getLockedValues(ctx, locked, &req.List, &resp.Page); err != nil {
 		return err
 	}
 	return r.readValues(ctx, v, &req, resp)
@@ -157,6 +158,7 @@ func (r *Lister) scanConfirmed(ctx context.Context, v engine.View, confirmed []c
 		return r.scanFolded(ctx, v, confirmed, resp, l)
 	}
 	l.MaxBytes = max(l.MaxBytes/max(len(confirmed), 1), minPartBytes) // bounds the memory for many partitions of large values
+	l.sharers = 2 * len(confirmed)                                    // each may be scanned twice
 	share := l
 	share.Limit = min(l.Limit, likelyShare(l.Limit, len(confirmed)))
 	var runs []run
@@ -251,10 +253,12 @@ func (r *Lister) scanPartition(ctx context.Context, v engine.View, c confirmedRe
 }
 
 func (r *Lister) scanOptions(l *List, locked [][]byte, admit func(int) error) storage.ScanOptions {
-	return storage.ScanOptions{
+	o := storage.ScanOptions{
 		Start: l.Start, End: l.End, Limit: l.Limit, MaxBytes: l.MaxBytes, KeysOnly: l.KeysOnly, OmitLarge: true, Reverse: l.Reverse,
 		Folders: l.folders(), Definitions: l.Definitions, Unsure: locked, Admit: admit, OnExpired: r.cfg.Executor.HurryPurges,
 	}
+	l.Filter.Apply(&o, MaxExamined/max(l.sharers, 1))
+	return o
 }
 
 // scanAndReread scans until it has an item that is still there once the ascending locked keys are read again. owner returns the partition
@@ -300,18 +304,19 @@ func (r *Lister) reread(ctx context.Context, all [][]byte, owner func(key []byte
 		calls += more
 	}
 	return p.getAgain(ctx, calls, locked, func(ctx context.Context, it *Item) (Item, error) {
-		return r.scanKey(ctx, owner(it.Key), it.Key, l.KeysOnly || l.folders().Of(it.Key) != nil)
+		return r.scanKey(ctx, owner(it.Key), it.Key, List{KeysOnly: l.KeysOnly || l.folders().Of(it.Key) != nil, Filter: l.Filter})
 	})
 }
 
 // scanKey waits until no transaction holds a key, and reads it as a scan does: without a large value, which the page may not need.
-func (r *Lister) scanKey(ctx context.Context, p ring.PartitionID, key []byte, keysOnly bool) (Item, error) {
+func (r *Lister) scanKey(ctx context.Context, p ring.PartitionID, key []byte, l List) (Item, error) {
 	v, err := r.cfg.Executor.View(ctx, p, [][]byte{key}, nil)
 	if err != nil {
 		return Item{}, err
 	}
 	defer v.Close()
-	found, _, err := storage.Scan(v, p, r.scanOptions(&List{Start: key, End: append(slices.Clip(key), 0), KeysOnly: keysOnly}, nil, admitItems(ctx, p)))
+	l.Start, l.End = key, append(slices.Clip(key), 0)
+	found, _, err := storage.Scan(v, p, r.scanOptions(&l, nil, admitItems(ctx, p)))
 	if len(found) == 0 {
 		return Item{}, cmp.Or(r.cfg.Reported(p, err), engine.ErrNotFound)
 	}
@@ -319,7 +324,7 @@ func (r *Lister) scanKey(ctx context.Context, p ring.PartitionID, key []byte, ke
 }
 
 // getLockedValues gets the large values of a page that scanKey has omitted. The view of the scan may have older ones.
-func (r *Lister) getLockedValues(ctx context.Context, locked []executor.LockedPartition, page *Page) error {
+func (r *Lister) getLockedValues(ctx context.Context, locked []executor.LockedPartition, l *List, page *Page) error {
 	if len(locked) == 0 {
 		return nil
 	}
@@ -327,7 +332,11 @@ func (r *Lister) getLockedValues(ctx context.Context, locked []executor.LockedPa
 		return it.Omitted > 0 && slices.ContainsFunc(locked, func(l executor.LockedPartition) bool { return hasKey(l.Keys, it.Key) })
 	}
 	return page.getAgain(ctx, maxValueReads, omitted, func(ctx context.Context, it *Item) (Item, error) {
-		return r.store.GetLocal(ctx, it.Partition, it.Key)
+		now, err := r.store.GetLocal(ctx, it.Partition, it.Key)
+		if err != nil {
+			return Item{}, err
+		}
+		return l.replacement(it, now)
 	})
 }
 

@@ -28,7 +28,9 @@ const (
 // of all its replicas, so it need read only about Limit entries, of which it leads its share.
 func (l *List) entries() int {
 	switch {
-	case l.Continued: // a get for each item costs more than a scan (L4)
+	case l.Filter.selects() && l.order != nil:
+		return MaxExamined
+	case l.Continued || l.Filter.selects(): // a get for each item costs more than a scan (L4)
 		return 0
 	case l.Delimiter != "" || l.Definitions:
 		return maxEntries

@@ -42,21 +42,35 @@ func (r *Lister) snapshot(ctx context.Context, partitions []ring.PartitionID, l 
 		return Page{}, errors.New("a snapshot has no folders")
 	}
 	s := &snapshotRead{lister: r, partitions: partitions, list: l, claim: budget.Of(ctx)}
-	s.before = s.claim.Bytes()
-	for page, err = s.run(ctx); errors.Is(err, errElection); page, err = s.run(ctx) {
-		s.claim.Set(s.before)
-		noKeys := List{End: []byte{0}, Limit: 1, MaxBytes: 1, KeysOnly: true}
-		if _, err = r.scanAll(ctx, partitions, noKeys, noKeys.entries()); err != nil { // waits until each partition has a leader
-			break
-		}
-	}
-	switch {
-	case err == nil:
-		return page, nil
-	case errors.Is(err, rangeread.ErrNoMoment):
+	err = s.untilLed(ctx, func() (err error) {
+		page, err = s.run(ctx)
+		return err
+	})
+	if err != nil {
 		return Page{}, err
 	}
-	return Page{}, router.ReadError(err)
+	return page, nil
+}
+
+// untilLed calls read again after each election. It returns rangeread.ErrNoMoment, or an error of router.ReadError.
+func (s *snapshotRead) untilLed(ctx context.Context, read func() error) error {
+	s.before = s.claim.Bytes()
+	for {
+		s.leaderless.Store(nil)
+		s.finder = rangecut.Finder{Scheduler: sched.System{}, Nodes: s, RoundTrip: s.lister.cfg.Router.LongestRoundTrip()}
+		err := read()
+		if errors.Is(err, rangeread.ErrNoMoment) {
+			return err
+		}
+		if !errors.Is(err, errElection) {
+			return router.ReadError(err)
+		}
+		s.claim.Set(s.before)
+		noKeys := List{End: []byte{0}, Limit: 1, MaxBytes: 1, KeysOnly: true}
+		if _, err = s.lister.scanAll(ctx, s.partitions, noKeys, noKeys.entries()); err != nil { // waits until each partition has a leader
+			return router.ReadError(err)
+		}
+	}
 }
 
 // errElection ends the attempts of a snapshot if a partition has no leader for longer than a transfer of the leadership takes. An election
@@ -69,24 +83,30 @@ const transferRoundTrips = 5
 // run reads the page, with as many attempts as it takes.
 func (s *snapshotRead) run(ctx context.Context) (Page, error) {
 	l := s.list
-	s.leaderless.Store(nil)
-	s.finder = rangecut.Finder{Scheduler: sched.System{}, Nodes: s, RoundTrip: s.lister.cfg.Router.LongestRoundTrip()}
 	keys := rangeread.Range{Start: l.Start, End: l.End}
+	if l.Stream == nil && l.Filter.selects() { // it examines so many keys that a write would hardly ever miss them
+		return s.pageFromViews(ctx, nil)
+	}
 	if l.Stream == nil {
 		q := rangeread.Query{Range: keys, Limit: l.Limit, MaxBytes: l.MaxBytes, Reverse: l.Reverse}
 		page, err := rangecut.ReadPage(ctx, &s.finder, s, q, func() (rangeread.Page[Item], error) {
 			page, err := s.pageFromViews(ctx, nil)
-			return rangeread.Page[Item](page), err
+			return page.inRange(), err
 		})
 		if large, ok := errors.AsType[*largeValuesError](err); ok {
 			return s.pageFromViews(ctx, large.next)
 		}
-		return Page(page), err
+		return Page{Items: page.Items, Next: page.Next}, err
 	}
 	if err := l.Stream.open(ctx, s, keys); err != nil {
 		return Page{}, err
 	}
 	return l.Stream.page(ctx, l)
+}
+
+// inRange returns the page for package rangeread. A snapshot has no misfits but those among its items.
+func (p *Page) inRange() rangeread.Page[Item] {
+	return rangeread.Page[Item]{Items: p.Items, Next: p.Next}
 }
 
 // open opens the views unless they are open.
@@ -214,7 +234,7 @@ func (s *snapshotRead) Read(ctx context.Context, share rangeread.Share, q ranger
 	}
 	req.Start, req.End, req.Limit, req.MaxBytes = q.Start, q.End, q.Limit, q.MaxBytes
 	resp, err := s.ask(ctx, share.Node, snapshotRequest{step: stepRead, scanRequest: req})
-	return rangeread.Page[Item](resp.Page), resp.marks, err
+	return resp.inRange(), resp.marks, err
 }
 
 // Complete may find newer values. Their changes then fail the verification.

@@ -2,6 +2,7 @@ package listing
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
@@ -49,22 +50,33 @@ func decodeSnapshotRequest(b []byte) (req snapshotRequest, err error) {
 const (
 	snapshotChanged   = 1 << iota
 	snapshotWitnessed // only if the request has witnessed
+	snapshotMisfits   // only if the request has a Filter
 )
+
+// snapshotLayout returns a request to which the scanResponse in a snapshotResponse with some flags could be the answer.
+func snapshotLayout(flags byte) *scanRequest {
+	req := &scanRequest{omit: true, sizes: true, witnessed: flags&snapshotWitnessed != 0}
+	if flags&snapshotMisfits != 0 {
+		req.Filter = new(Filter)
+	}
+	return req
+}
 
 // encodeSnapshotResponse encodes a byte of flags, the marks, and the scanResponse with omit and sizes.
 func encodeSnapshotResponse(r snapshotResponse) []byte {
 	witnessed := r.testimony.self.Node != 0 || len(r.testimony.needs) > 0
 	flags := snapshotChanged*codec.BoolByte(r.changed) | snapshotWitnessed*codec.BoolByte(witnessed)
-	return r.append(appendMarks([]byte{flags}, r.marks), &scanRequest{omit: true, sizes: true, witnessed: witnessed})
+	flags |= snapshotMisfits * codec.BoolByte(slices.ContainsFunc(r.Items, func(it Item) bool { return it.Misfit }))
+	return r.append(appendMarks([]byte{flags}, r.marks), snapshotLayout(flags))
 }
 
 func decodeSnapshotResponse(b []byte) (resp snapshotResponse, err error) {
 	d := codec.NewDecoder(b)
-	flags := d.Enum(snapshotChanged | snapshotWitnessed)
+	flags := d.Enum(snapshotChanged | snapshotWitnessed | snapshotMisfits)
 	if resp.changed, resp.marks = flags&snapshotChanged != 0, nextMarks(&d); d.Err != nil {
 		return snapshotResponse{}, router.ErrMalformed
 	}
-	resp.scanResponse, err = decodeScanResponse(d.Rest, &scanRequest{omit: true, sizes: true, witnessed: flags&snapshotWitnessed != 0})
+	resp.scanResponse, err = decodeScanResponse(d.Rest, snapshotLayout(flags))
 	return resp, err
 }
 

@@ -142,11 +142,13 @@ func (r *Lister) scanKept(ctx context.Context, v *rangecut.View, req scanRequest
 	)
 	for i := range writes {
 		w := &writes[i]
-		if written = append(written, w.Key); w.Deleted { // must not leave the page short: each further round would pass only a few
+		written = append(written, w.Key)
+		stored := w.Item
+		if w.Deleted || !l.Filter.keeps(&stored) { // must not leave the page short: each further round would pass only a few
 			req.Limit, req.entries = req.Limit+1, req.entries+min(req.entries, 1)
 			continue
 		}
-		it := r.cfg.LeaderItem(v.View, &w.Item, w.Partition)
+		it := r.cfg.LeaderItem(v.View, &stored, w.Partition)
 		if l.KeysOnly {
 			it.Size, it.Value = len(it.Value), nil
 		}

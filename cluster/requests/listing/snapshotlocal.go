@@ -22,7 +22,8 @@ import (
 // client, and another for memory.
 const maxViewIdle = 150 * time.Second
 
-var errNoView = errors.New("a node has closed its view of the snapshot: it restarted, its disk is nearly full, or the stream stalled")
+// ErrNoView is returned when a node no longer has its view of a snapshot.
+var ErrNoView = errors.New("a node has closed its view of the snapshot: it restarted, its disk is nearly full, or the stream stalled")
 
 // snapshotStep is what the reader of a snapshot asks a leader for. The numbers travel between nodes.
 type snapshotStep uint8
@@ -61,6 +62,9 @@ func (r *Lister) snapshotLocal(ctx context.Context, _ ring.PartitionID, req snap
 
 // viewLocal executes a step that opens or reads a view.
 func (r *Lister) viewLocal(ctx context.Context, req snapshotRequest) (resp snapshotResponse, err error) {
+	if req.step != stepOpen {
+		r.cfg.Executor.NoteReads()
+	}
 	if req.step == stepPage {
 		err = r.views.Use(context.WithoutCancel(ctx), req.id, func(v *rangecut.View) error { // it waits only for a local scan
 			return r.scanKept(ctx, v, req.scanRequest, &resp.scanResponse)

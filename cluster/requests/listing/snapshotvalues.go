@@ -75,7 +75,7 @@ func (s *snapshotRead) readViews(ctx context.Context, l List) (page Page, full b
 		}
 		page.Items, page.Next = append(page.Items, more.Items...), more.Next
 		page.cut(&l)
-		if full = len(page.Items) >= l.Limit || itemBytes(page.Items) >= l.MaxBytes; full || page.Next == nil {
+		if full = len(page.Items) >= l.Limit || itemBytes(page.Items) >= l.MaxBytes; full || page.Next == nil || l.Filter.selects() {
 			return page, full, nil
 		}
 		for i := len(page.Items) - len(more.Items); i < len(page.Items); i++ { // the rest of the answers becomes garbage

@@ -61,8 +61,11 @@ type Registry[V View] struct {
 
 type entry[V View] struct {
 	view   V
-	cancel context.CancelFunc
-	used   atomic.Pointer[time.Time]
+	cancel context.CancelFunc // has the view closed after its present read
+	// wanted ends when the reader closes the view, or the node stops.
+	wanted  context.Context //nolint:containedctx // the lifetime of the entry
+	abandon context.CancelFunc
+	used    atomic.Pointer[time.Time]
 
 	// reading has a token while the view is read, and guards closed. It is no mutex, since a read may wait for other nodes.
 	reading chan struct{}
@@ -88,8 +91,9 @@ func (r *Registry[V]) Keep(id uint64, view V) error {
 		view.Close()
 		return err
 	}
-	ctx, cancel := context.WithCancel(r.cfg.Context)
-	e := &entry[V]{view: view, cancel: cancel, reading: make(chan struct{}, 1)}
+	wanted, abandon := context.WithCancel(r.cfg.Context)
+	ctx, cancel := context.WithCancel(wanted)
+	e := &entry[V]{view: view, cancel: cancel, wanted: wanted, abandon: abandon, reading: make(chan struct{}, 1)}
 	e.touch()
 	r.open[id] = e
 	r.cfg.Go(func() { r.remove(id, e, r.awaitEnd(ctx, e)) })
@@ -144,6 +148,19 @@ func (r *Registry[V]) Use(ctx context.Context, id uint64, read func(V) error) er
 	return read(e.view)
 }
 
+// UseUntilClosed is Use for a long read. Its context ends with ErrNoView after Close, and when the node stops. Other reasons to end the
+// view wait for the read.
+func (r *Registry[V]) UseUntilClosed(ctx context.Context, id uint64, read func(context.Context, V) error) error {
+	e, err := r.find(id)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(e.wanted, func() { cancel(r.cfg.ErrNoView) })()
+	return r.Use(ctx, id, func(v V) error { return read(ctx, v) })
+}
+
 // Grow is Use for a call after which the view retains more. It returns router.ErrOverloaded while Config.Memory is full. Views grow one at
 // a time, so only one of them exceeds it.
 func (r *Registry[V]) Grow(ctx context.Context, id uint64, grow func(V) error) error {
@@ -177,7 +194,7 @@ func (r *Registry[V]) Close(id uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if e := r.open[id]; e != nil {
-		e.cancel()
+		e.abandon()
 		return
 	}
 	r.noteEnd(id, r.cfg.ErrNoView)
@@ -212,6 +229,7 @@ func (r *Registry[V]) remove(id uint64, e *entry[V], why error) {
 	e.reading <- struct{}{}
 	e.closed = cmp.Or(why, r.cfg.ErrNoView)
 	e.view.Close()
+	e.abandon()
 	<-e.reading
 }
 

@@ -34,6 +34,7 @@ const (
 	Batch
 	Redis
 	Renewal // of an ephemeral key
+	Total
 	kinds
 )
 

@@ -5,6 +5,7 @@ package traffic
 const (
 	readWork        = 1.0 / 2
 	listWork        = 1.0 / 16
+	scanWork        = 1.0 / 40
 	pageWork        = 4.0 // even an empty page has cost a scan on each node
 	writeWork       = 3.0 / 4
 	commitWork      = 2.5
@@ -20,6 +21,7 @@ type Keys struct {
 	Bytes                 int // of these keys and their values
 	Stored                int // the part of Bytes that was written
 	Examined              int // further bytes, of values that were only used at their replicas, such as a document with a changed field
+	Scanned               int // records of a total, which only their leaders read
 	Pages                 int // of listings
 	Commits               int // one for each partition that replicates a write
 }
@@ -30,7 +32,7 @@ func Write(bytes int) Keys { return Keys{Written: 1, Bytes: bytes, Stored: bytes
 func (k *Keys) work() float64 {
 	keys := float64(k.Read)*readWork + float64(k.Listed)*listWork + float64(k.Written)*writeWork
 	bytes := float64(k.Bytes)*byteWork + float64(k.Stored)*storedWork + float64(k.Examined)*examinedWork
-	return keys + bytes + float64(k.Pages)*pageWork + float64(k.Commits)*commitWork
+	return keys + bytes + float64(k.Scanned)*scanWork + float64(k.Pages)*pageWork + float64(k.Commits)*commitWork
 }
 
 // Count counts one request, or one command of a pipeline.

@@ -150,6 +150,9 @@ func (*Node) Do(func(*worker.Worker)) bool { return true }
 // HurryPurges does nothing.
 func (*Node) HurryPurges() {}
 
+// NoteReads does nothing.
+func (*Node) NoteReads() {}
+
 // Through returns an index that never changes.
 func (*Node) Through(ring.PartitionID) uint64 { return 1 }
 

@@ -12,7 +12,7 @@ type floor struct {
 var floors = []floor{
 	{"internal", []string{
 		"codec", "feature", "routine", "userfile", "keyformat", "secret", "sched", "metric", "load/hotkeys", "load/admission", "load/traffic",
-		"load/budget", "network", "jsondoc", "fieldindex", "units", "batches",
+		"load/budget", "network", "jsondoc", "fieldindex", "totals", "units", "batches",
 	}},
 	{"ring", []string{"."}},
 	{"storage", []string{
@@ -26,7 +26,7 @@ var floors = []floor{
 		"executor",
 	}},
 	{"cluster/requests", []string{
-		"watch", "consistentcut", "rangeread", "rangecut", "pinned", "keys", "listing", "tokens", "indexes", "reports",
+		"watch", "consistentcut", "rangeread", "rangecut", "pinned", "keys", "listing", "tokens", "indexes", "totaling", "reports",
 	}},
 	{"cluster/backup", []string{"backupfile", "liverestore", "standby", "backups"}},
 	{"cluster/status", []string{"vacuumstatus", "health", "monitor"}},
@@ -77,6 +77,7 @@ var exactImports = map[string][]string{
 	},
 	"storage/indexing":              {"internal/codec", "internal/fieldindex", "ring", "storage/engine", "storage/layout"},
 	"internal/fieldindex":           {"internal/codec", "internal/jsondoc", "internal/keyformat"},
+	"internal/totals":               {"internal/codec", "internal/jsondoc", "internal/fieldindex"},
 	"cluster/replication/replica":   {"ring", "storage/raftlog"},
 	"cluster/replication/meta":      {"internal/feature", "ring", "cluster/replication/replica"},
 	"cluster/replication/readindex": {"ring", "cluster/replication/replica"},
