@@ -34,6 +34,10 @@ WITHOUT_HOOK = {
 }
 
 
+def members(kind):
+    return dict(inspect.getmembers(ringkv.Client)) if kind == "Client" else vars(getattr(ringkv, kind))
+
+
 def without_prefix(kv):
     whole = copy.copy(kv)
     whole._prefix = b""
@@ -113,7 +117,7 @@ class HookTest(test_ringkv.NodesTest):
 class TestHook(HookTest):
     def test_no_method_is_forgotten(self):
         public = {
-            f"{kind}.{name}" for kind in ringkv.__all__ for name, member in vars(getattr(ringkv, kind)).items()
+            f"{kind}.{name}" for kind in ringkv.__all__ for name, member in members(kind).items()
             if inspect.isfunction(member) and not name.startswith("_") and name not in WITHOUT_HOOK.get(kind, ())
             and not hasattr(getattr(ringkv, kind), "__dataclass_fields__")
             and not kind.startswith("Async")  # test_async shows that they make the calls of the blocking classes
