@@ -1,12 +1,14 @@
 // A small client of ringkv for Node 18 or later: retries, failover, paging, queries and following a journal. Copy it into your project.
 
-import { randomUUID } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const ATTEMPT_MS = 5000; // after this, a node counts as frozen and the next one is asked
 const POLL_MS = 250; // between two listings at the end of a journal
 const OPTIONAL = /^\/(else|protocol|timeout|(then|else)\/\d+\/(ttl|content_type))$/; // JSON Pointers into a transaction
 const OPTIONAL_IN_QUERY = ["reverse", "keys_only", "cursor", "timeout"]; // without these, a query selects the same records
+const MOST_QUERY_KEYS = 5_000_000; // one query remembers so many
+const MOST_MISFITS = 1000; // nodes stop counting there
 const RANGE = ["prefix", "start", "end"]; // without one of these, a listing has more keys
 
 // The position before entry 1. A follower that begins there throws "trimmed" if that entry is gone.
@@ -78,6 +80,7 @@ export class Client {
 
   // Yields the records that a query selects from an index, in its order, at most limit. It reads page by page, and waits for a build.
   // options are the members of POST /v1/indexes/NAME/query, such as {equal: ["s7"], end: new Date()}. A BigInt keeps all its digits.
+  // It yields no key twice, even if the loop moves records within the index. It emits a MisfitWarning if it leaves out misfits.
   async *query(name, options = {}) {
     if (typeof name !== "string" || !/^[A-Za-z][\w.-]{0,63}$/.test(name)) { // another name could lead to another path
       throw invalid(`index name ${name}: want 1 to 64 letters, digits, "-", "_" or ".", of which the first is a letter`);
@@ -85,15 +88,36 @@ export class Client {
     checkOptions(options, '{equal: ["s7"]}');
     const { limit = Infinity, ...selection } = options;
     const members = encodeQuery(selection);
-    for (let left = parseLimit(limit); left > 0; ) {
+    let left = parseLimit(limit);
+    if (left > 0) await this.#checkEqualDates(name, selection.equal);
+    const isNew = selection.misfits ? () => true : newKeyFilter(); // misfits come in the order of their keys
+    const warn = misfitWarner(name);
+    while (left > 0) {
       members.set("limit", Math.min(left, 1000));
-      const body = Array.from(members, ([member, json]) => `${JSON.stringify(member)}:${json}`);
-      const page = await this.#request(`/v1/indexes/${name}/query`, `{${body}}`);
-      yield* page.items;
-      if (!page.next_cursor) return; // a short or empty page need not be the last
+      const page = await this.#queryPage(name, members).catch((error) => {
+        const isAboutDate = ["start", "end"].some((bound) => error.where === `/${bound}` && selection[bound] instanceof Date);
+        throw isAboutDate ? noTimeField(error.where, selection.equal?.length ?? 0) : error;
+      });
+      const items = page.items.filter(isNew);
+      left = page.next_cursor ? left - items.length : 0; // a short or empty page need not be the last
+      warn(page.misfits, left <= 0);
+      yield* items;
       members.set("cursor", JSON.stringify(page.next_cursor));
-      left -= page.items.length;
     }
+  }
+
+  // Checks that each Date in equal meets a field of type time. It asks for an empty range there, which reads no record.
+  async #checkEqualDates(name, equal) {
+    for (const [i, value] of Array.isArray(equal) ? equal.entries() : []) {
+      if (!(value instanceof Date)) continue;
+      await this.#queryPage(name, encodeQuery({ equal: Array(i).fill(null), start: value, end: value })).catch((error) => {
+        throw ["/equal", "/start"].includes(error.where) ? noTimeField(`/equal/${i}`, i) : error;
+      });
+    }
+  }
+
+  #queryPage(name, members) {
+    return this.#request(`/v1/indexes/${name}/query`, jsonObject(members));
   }
 
   // Yields the entries of a journal in order, for ever. Each has a number, and a position that a later call takes as after.
@@ -231,15 +255,64 @@ function encode(request) {
 
 // Maps each member of a query to its JSON text. Like encode, it refuses an undefined member whose absence would widen the query.
 function encodeQuery(query) {
-  const encodeValue = (value, pointer) => {
-    if (typeof value === "bigint") return String(value);
-    if (Array.isArray(value)) return `[${Array.from(value, (element, i) => encodeValue(element, `${pointer}/${i}`))}]`;
-    const loss = lossOf(value, value?.toJSON ? value.toJSON() : value);
-    if (loss) throw unrepresentable(pointer, loss);
-    return JSON.stringify(value);
-  };
   const given = Object.entries(query).filter(([member, value]) => value !== undefined || !OPTIONAL_IN_QUERY.includes(member));
-  return new Map(given.map(([member, value]) => [member, encodeValue(value, `/${member}`)]));
+  return new Map(given.map(([member, value]) => [member, encodeOperand(value, `/${member}`)]));
+}
+
+function encodeOperand(value, pointer) {
+  if (typeof value === "bigint") return String(value);
+  if (Array.isArray(value)) return `[${Array.from(value, (element, i) => encodeOperand(element, `${pointer}/${i}`))}]`;
+  const loss = lossOf(value, value?.toJSON ? value.toJSON() : value);
+  if (loss) throw unrepresentable(pointer, loss);
+  if (/^\/where\/\d+$/.test(pointer) && kindOf(value) === "Object") return encodeFilter(value, pointer);
+  // A text field would compare the spelling of a time. Zeros leave the instant unchanged, but make it too long to bound a text.
+  if (value instanceof Date) return `"${value.toISOString().slice(0, -1).padEnd(256, "0")}Z"`;
+  return JSON.stringify(value);
+}
+
+function encodeFilter(filter, pointer) {
+  if (filter.type !== "time" && Object.values(filter).flat().some((value) => value instanceof Date)) {
+    throw invalid(`${pointer} compares ${filter.field} with a Date: give it the type "time"`);
+  }
+  return jsonObject(Object.entries(filter).map(([member, value]) => [member, encodeOperand(value, `${pointer}/${member}`)]));
+}
+
+// Joins members whose values are JSON text already.
+function jsonObject(members) {
+  return `{${Array.from(members, ([member, json]) => `${JSON.stringify(member)}:${json}`)}}`;
+}
+
+function noTimeField(pointer, field) {
+  return invalid(`${pointer} is a Date, so field ${field + 1} of the index must have the type time. "ringkv index list" shows the fields`);
+}
+
+// Returns a function that is true for an item only if it has not seen that key before. It remembers a hash of 128 bits for each key.
+function newKeyFilter() {
+  const seen = new Set();
+  return (item) => {
+    const hash = createHash("sha256").update(item.key ?? Buffer.from(item.key_b64, "base64")).digest().toString("latin1", 0, 16);
+    if (seen.has(hash)) return false;
+    if (seen.size < MOST_QUERY_KEYS) return Boolean(seen.add(hash));
+    throw invalid(`a query yields at most ${MOST_QUERY_KEYS} keys, because it remembers them to yield none twice: use list, or a total`);
+  };
+}
+
+// Returns a function that takes the misfits of each page. It warns of the first ones at once, because the program may leave its loop. It
+// warns of further ones after the last page.
+function misfitWarner(name) {
+  let count = 0;
+  let warned = 0;
+  let key;
+  return (misfits, isLast) => {
+    count = Math.min(count + (misfits?.count ?? 0), MOST_MISFITS);
+    key ??= misfits?.key ?? misfits?.key_b64;
+    if (count === warned || (warned > 0 && !isLast)) return;
+    warned = count;
+    const message =
+      `query ${name} leaves out records that might match, but have a field that does not fit its type (${count} so far, such as ${key}): ` +
+      "correct them, or the type of the field";
+    process.emitWarning(Object.assign(new Error(message), { name: "MisfitWarning", count, key }));
+  };
 }
 
 // Names what JSON would lose of a value; "" if nothing. converted is the value after its toJSON.

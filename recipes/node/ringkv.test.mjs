@@ -216,7 +216,7 @@ async function queried(t, answers, options, name = "x") {
   return { keys, bodies };
 }
 
-const page = (keys, next_cursor) => say(200, { items: keys.map((key) => ({ key })), next_cursor });
+const page = (keys, next_cursor, misfits) => say(200, { items: keys.map((key) => ({ key })), next_cursor, misfits });
 
 test("a query goes on after a build, a lost answer, and short and empty pages", async (t) => {
   const answers = [problem(503, "index_building", "", true), page([], "a"), page(["1"], "b"), cut, page(["2", "3"], "c")];
@@ -228,6 +228,19 @@ test("a query goes on after a build, a lost answer, and short and empty pages", 
   assert.deepEqual(await queried(t, [page(["1"])], { limit: 0 }), { keys: [], bodies: [] });
 });
 
+test("a query yields no key twice", async (t) => {
+  const answers = [page(["1", "2"], "a"), page(["1"], "b"), page(["2"], "c"), page(["3"], "d")];
+  assert.deepEqual((await queried(t, answers, { limit: 3 })).keys, ["1", "2", "3"]);
+});
+
+test("a query warns of its first misfits at once, and of their sum at its end", async (t) => {
+  const emitWarning = t.mock.method(process, "emitWarning", () => {});
+  const misfits = (count, key) => ({ count, key });
+  await queried(t, [page(["1"], "a"), page([], "b", misfits(2, "m1")), page([], "c", misfits(3, "m2")), page(["2"])]);
+  const warnings = emitWarning.mock.calls.map(({ arguments: [{ name, count, key }] }) => `${name} ${count} ${key}`);
+  assert.deepEqual(warnings, ["MisfitWarning 2 m1", "MisfitWarning 5 m1"]);
+});
+
 test("a query refuses what would widen or change it", async (t) => {
   const refuses = (options, message, name) => assert.rejects(queried(t, [page([])], options, name), { code: "invalid_request", message });
   for (const value of [undefined, NaN, new Date(NaN), Buffer.from("a"), new Set(), () => {}]) {
@@ -235,6 +248,8 @@ test("a query refuses what would widen or change it", async (t) => {
     await refuses({ equal: ["a", value] }, /^\/equal\/1 is /);
   }
   await refuses({ equal: Array(1) }, /^\/equal\/0 is undefined/);
+  await refuses({ where: [{ field: "/n", start: "a", end: undefined }] }, /^\/where\/0\/end is undefined/);
+  await refuses({ where: [{ field: "/due", in: [new Date()] }] }, /^\/where\/0 compares \/due with a Date/);
   await refuses({ limit: -1 }, /^limit is -1/);
   for (const options of [7, new Date(), ["s7"], null]) await refuses(options, /^the options are of type/);
   for (const name of [null, "", "..", "a/b", "a?b", "a".repeat(65)]) await refuses({}, /^index name/, name);
