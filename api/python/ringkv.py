@@ -56,26 +56,28 @@ import threading
 import time
 import urllib.parse
 import uuid
+import warnings
 import weakref
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from types import FrameType
 from typing import (
-    Any, AsyncContextManager, AsyncGenerator, AsyncIterator, Awaitable, Callable, ClassVar, ContextManager, Coroutine, Counter, Deque, Dict,
-    Generator, Generic, Iterable, Iterator, List, Literal, Mapping, NamedTuple, Optional, Protocol, Sequence, Set, Tuple, Type, TypeVar,
-    Union, cast, overload
+    Any, AsyncContextManager, AsyncGenerator, AsyncIterator, Awaitable, Callable, ClassVar, ContextManager, Coroutine, Counter, DefaultDict,
+    Deque, Dict, Generator, Generic, Iterable, Iterator, List, Literal, Mapping, NamedTuple, Optional, Protocol, Sequence, Set, Tuple, Type,
+    TypeVar, Union, cast, overload
 )
 
 __version__ = "0.10.0"
 
 __all__ = [
-    "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch", "Call",
-    "Client", "ConditionFailedError", "ConflictError", "ConsumerGroup", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral",
-    "Error", "Event", "Failure", "Follower", "GroupEntry", "IndexExistsError", "IndexNotFoundError", "IndexStatus", "InvalidRequestError",
-    "Item", "JournalChangedError", "JournalProblem", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError",
-    "NotAJournalError", "NotJSONError", "OMITTED", "OutcomeUnknownError", "Position", "ProtectedError", "RestoreIncompleteError",
-    "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "Absent", "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch",
+    "Between", "Call", "Client", "ConditionFailedError", "ConflictError", "ConsumerGroup", "CursorTooOldError", "DeleteJournalResult",
+    "Entry", "Ephemeral", "Error", "Event", "Exists", "Failure", "FieldTotal", "Filter", "Follower", "GroupEntry", "In", "IndexExistsError",
+    "IndexNotFoundError", "IndexStatus", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem", "KeyLostError",
+    "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "MisfitWarning", "MisfitsError", "NotAJournalError", "NotJSONError",
+    "OMITTED", "OutcomeUnknownError", "Position", "ProtectedError", "RestoreIncompleteError", "TotalsGroup", "TrimResult", "TrimmedError",
+    "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]
 
 
@@ -105,7 +107,7 @@ class Failure:
 
 
 # ------------------------------------------------------------------------------------------------------------------------------- _errors.py
-# The exceptions that the client raises.
+# The exceptions that the client raises, and its warning.
 
 
 class Error(Exception):
@@ -122,6 +124,7 @@ class Error(Exception):
     _refusal = False  # a node has refused one attempt of _many, and another may succeed
     _reason = ""  # why a follower has stopped, without the advice to its caller
     _where = ""  # A node has refused this part of the request, such as "/cursor".
+    _outlasted = False  # A node has given a total all the time that it may take.
     _committed = False  # create_index sets it if only its wait has failed, so that the hook does not report the write as aborted.
 
 
@@ -193,6 +196,21 @@ class IndexExistsError(InvalidRequestError):
     """An index with this name has another prefix or other fields. A definition never changes, so create the index under another name."""
 
     code = "index_exists"
+
+
+class MisfitsError(Error):
+    """A record might match, but has a field that does not fit its type, so the result could be wrong. See on_misfits of Client.totals."""
+
+    code = "misfits"
+    count = 0  # of such records, up to 1,000
+    key = ""  # of one of them
+
+
+class MisfitWarning(UserWarning):
+    """A result lacks records that might match, because they have a field that does not fit its type."""
+
+    count = 0  # of such records so far, up to 1,000
+    key = ""  # of one of them
 
 
 class ProtectedError(InvalidRequestError):
@@ -669,6 +687,29 @@ class IndexStatus:
         return not self.building
 
 
+@dataclass(frozen=True)
+class FieldTotal:
+    """The total of one field in one group. If count is 0, as for a misspelled field, the other attributes are None."""
+
+    count: int  # of the values that are not null
+    sum: Optional[Decimal]  # It is exact. Only the types number and decimal have one.
+    min: Any
+    max: Any
+
+
+@dataclass(frozen=True)
+class TotalsGroup:
+    """The records that have the same values in the fields of group_by.
+
+    A value in by, min or max is a str, a bool, a Decimal, or a datetime in UTC that is cut to microseconds. A time outside the years 1 to
+    9999 stays a str.
+    """
+
+    by: Tuple[Any, ...]  # one value for each field of group_by; None for the records that lack it
+    count: int
+    of: Tuple[FieldTotal, ...]  # one for each field of the argument of
+
+
 # ----------------------------------------------------------------------------------------------------------------------- _journal_errors.py
 # The exceptions that contain a position in a journal.
 
@@ -809,44 +850,6 @@ def _hooked(op: str, key: str = "") -> Callable[[Method], Method]:
     return decorate
 
 
-# ---------------------------------------------------------------------------------------------------------------------------- _deadlines.py
-# The time limits that several modules share, and how a call divides its time among its attempts.
-
-
-_CONNECT = 2.0  # seconds for a connection, and for an answer to a health check
-_SILENCE = 3.0  # after this, a read asks the next node, and a write checks that its node is alive
-_WRITE = 15.0  # a node answers a write within 10 s
-_GLANCE = 0.2  # how often a wait for a lock, and consume, check whether they must stop
-_PARTING = 2.0  # the time limit of cleanup: deleting an ephemeral key, releasing a lock, or leaving a group
-
-
-def _share(deadline: float, parts: int, most: float) -> float:
-    """A part of the time until the deadline, so that some remains to ask another node. With less than 0.5 s, distant ones would fail."""
-    left = deadline - time.monotonic()
-    return max(0.001, min(most, left, max(0.5, left / parts)))
-
-
-def _reserve(limit: float) -> float:
-    """The end of a call's time that is kept for the answer of a write. An answer after the deadline leaves the outcome unknown."""
-    return min(limit / 5, 3.0)
-
-
-class _Interruption:
-    """Ends the time of a call early, from another thread. The call finishes the attempt that is under way, and begins no other."""
-
-    def __init__(self) -> None:
-        self.event = threading.Event()
-        self.reason = ""
-
-    def set(self, reason: str) -> None:
-        self.reason = reason
-        self.event.set()
-
-
-# A thread of an AsyncClient sets this for each call that it runs.
-_interruption: contextvars.ContextVar[Optional[_Interruption]] = contextvars.ContextVar("ringkv interruption", default=None)
-
-
 # ------------------------------------------------------------------------------------------------------------------------------- _answer.py
 # The answer to a request, and the ways in which another server can answer in place of a node of the cluster.
 
@@ -876,9 +879,10 @@ class _Answer:
         """The first bytes of the body, for an error. Some gateways repeat the token that they refuse."""
         return _redacted(self.body.decode("latin-1"))[:size].encode("latin-1")
 
-    def json(self) -> Any:
+    def json(self, **options: Any) -> Any:
+        """The decoded body. options are those of json.loads."""
         try:
-            return json.loads(self.body)
+            return json.loads(self.body, **options)
         except ValueError:
             raise _not_ours(self) from None
 
@@ -937,6 +941,76 @@ class _Unnamed(OSError):
     def __init__(self, status: int) -> None:
         super().__init__(f"it does not name its cluster: status {status}")
         self.status = status
+
+
+# ------------------------------------------------------------------------------------------------------------------------------- _fields.py
+# The fields of records, and the values with which indexes and filters compare them.
+
+
+Operand = Union[str, int, float, Decimal, bool, datetime, None]  # a value with which a field is compared
+
+_FIELD_TYPES = ("text", "number", "decimal", "time", "boolean")
+
+
+def _has_type(short: str) -> bool:
+    """A colon in the last name of a pointer begins the type, so that a misspelled type is not taken for a part of that name."""
+    return short.rfind(":") > short.rfind("/")
+
+
+def _parse_field(short: str, usual: str = "text") -> Dict[str, str]:
+    """Parses a field such as "/created:time". Without a type, it has the usual one."""
+    if not isinstance(short, str):
+        raise TypeError(f'a field is of type {type(short).__name__}: pass a JSON Pointer with an optional type, such as "/due:time"')
+    short = _utf8(short, "field")
+    if not _has_type(short):
+        return {"field": short, "type": usual}
+    pointer, _, kind = short.rpartition(":")
+    if kind not in _FIELD_TYPES:
+        raise InvalidRequestError(
+            f"the field {short!r:.80} has the unknown type {kind!r:.40}: use one of {', '.join(_FIELD_TYPES)}. "
+            f"If the colon belongs to the name, add the type: {short:.80}:{usual or 'text'}"
+        )
+    return {"field": pointer, "type": kind}
+
+
+def _short_field(field: Dict[str, str]) -> str:
+    """Is the inverse of _parse_field."""
+    return field["field"] if field["type"] == "text" and not _has_type(field["field"]) else f"{field['field']}:{field['type']}"
+
+
+def _require_list(values: Sequence[Any], what: str, example: str) -> None:
+    """A str is a sequence too, but its characters are not what the caller means."""
+    if not isinstance(values, (list, tuple)):
+        raise TypeError(f"{what} is of type {type(values).__name__}: pass a list, such as {example}")
+
+
+def _operand(value: Operand, what: str) -> str:
+    """Returns the JSON text of a value, without rounding."""
+    if value is None or isinstance(value, (str, bool)):
+        return json.dumps(value)
+    if isinstance(value, datetime):
+        return json.dumps(_rfc3339(value, what))
+    if not isinstance(value, (int, float, Decimal)):
+        raise TypeError(f"{what} is of type {type(value).__name__}: pass a str, int, float, Decimal, bool, or a datetime with a time zone")
+    # A float gets the digits with which json.dumps stores it. Unlike str, Decimal takes an int of any length.
+    number = Decimal(json.dumps(value) if isinstance(value, float) else value)
+    if not number.is_finite():
+        raise InvalidRequestError(f"{what} is {value}: pass a finite number")
+    return str(number)
+
+
+def _json_texts(members: Dict[str, Any]) -> Dict[str, str]:
+    """Returns the members of an object with their values as JSON text."""
+    return {name: json.dumps(value) for name, value in members.items()}
+
+
+def _json_object(members: Dict[str, str]) -> str:
+    """Joins members whose values are JSON text already. json.dumps cannot write a Decimal as a number."""
+    return "{" + ",".join(f'"{name}":{text}' for name, text in members.items()) + "}"
+
+
+def _json_array(texts: Iterable[str]) -> str:
+    return f"[{','.join(texts)}]"
 
 
 # -------------------------------------------------------------------------------------------------------------------------- _credentials.py
@@ -1043,6 +1117,45 @@ class _Credentials:
         except (OSError, ValueError):  # it is being replaced; the error of the request says enough
             token = self.token
         return token != sent
+
+
+# ---------------------------------------------------------------------------------------------------------------------------- _deadlines.py
+# The time limits that several modules share, and how a call divides its time among its attempts.
+
+
+_CONNECT = 2.0  # seconds for a connection, and for an answer to a health check
+_SILENCE = 3.0  # after this, a read asks the next node, and a write checks that its node is alive
+_WRITE = 15.0  # a node answers a write within 10 s
+_TOTAL = 63.0  # a node computes a total for up to a minute, and _reserve keeps the rest for its answer
+_GLANCE = 0.2  # how often a wait for a lock, and consume, check whether they must stop
+_PARTING = 2.0  # the time limit of cleanup: deleting an ephemeral key, releasing a lock, or leaving a group
+
+
+def _share(deadline: float, parts: int, most: float) -> float:
+    """A part of the time until the deadline, so that some remains to ask another node. With less than 0.5 s, distant ones would fail."""
+    left = deadline - time.monotonic()
+    return max(0.001, min(most, left, max(0.5, left / parts)))
+
+
+def _reserve(limit: float) -> float:
+    """The end of a call's time that is kept for the answer of a write. An answer after the deadline leaves the outcome unknown."""
+    return min(limit / 5, 3.0)
+
+
+class _Interruption:
+    """Ends the time of a call early, from another thread. The call finishes the attempt that is under way, and begins no other."""
+
+    def __init__(self) -> None:
+        self.event = threading.Event()
+        self.reason = ""
+
+    def set(self, reason: str) -> None:
+        self.reason = reason
+        self.event.set()
+
+
+# A thread of an AsyncClient sets this for each call that it runs.
+_interruption: contextvars.ContextVar[Optional[_Interruption]] = contextvars.ContextVar("ringkv interruption", default=None)
 
 
 # --------------------------------------------------------------------------------------------------------------------------- _connection.py
@@ -1266,8 +1379,14 @@ class _Request:
     timed: bool = False  # each attempt tells the node how much time is left
     reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
     slow: bool = False  # a read that may take as long as a write
+    total: bool = False  # a slow read that may take a minute
     stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
     meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
+
+    @property
+    def longest_attempt(self) -> float:
+        """The time limit of one attempt of a write, or of a slow read."""
+        return _TOTAL if self.total else _WRITE
 
 
 class _Guarded(io.RawIOBase):
@@ -1281,7 +1400,8 @@ class _Guarded(io.RawIOBase):
         # A silence and a check leave half of the time for another node.
         parts = 4 if (request.write or request.timed) and request.repeat else 2
         self._silence = _share(deadline, parts, _SILENCE)
-        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
+        longest = request.longest_attempt if request.write or request.slow else self._silence
+        self._limit = min(deadline, time.monotonic() + longest + request.wait)
 
     def sendall(self, data: bytes) -> None:
         rest = memoryview(data)
@@ -1543,6 +1663,106 @@ class _Reader(_Requester, Protocol):
     ) -> Iterator[Item]: ...
 
     def _snapshot(self, keys: Sequence[Data], timeout: Optional[Seconds]) -> List[Optional[Item]]: ...
+
+
+# ------------------------------------------------------------------------------------------------------------------------------ _filters.py
+# The filters of totals, listings and queries, and the requests that carry them.
+
+
+OnMisfits = Optional[Literal["fail", "report"]]
+
+# A bool is an int too, so it comes first.
+_TYPE_OF_VALUE = {bool: "boolean", str: "text", datetime: "time", Decimal: "decimal", int: "number", float: "number"}
+
+
+class Filter:
+    """One condition of the argument where: In, Between, Exists or Absent. A record must fulfill all of them.
+
+    Its field is a JSON Pointer, and may end with a type, as in "/price:decimal". Otherwise it has the type of its values: text for a str,
+    number for an int or a float, decimal for a Decimal, time for a datetime, and boolean for a bool.
+    """
+
+    def __init__(self, field: str, values: Iterable[Operand], test: Dict[str, str]) -> None:
+        """test has the members of the condition as JSON text, and values are those that occur in it."""
+        self._json = _json_object({**_json_texts(_typed_field(field, values)), **test})
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self._json}>"
+
+
+class In(Filter):
+    """Holds if the field equals one of up to 100 values. None also finds an absent field. With only None, the default type is text."""
+
+    def __init__(self, field: str, *values: Operand) -> None:
+        if not values or isinstance(values[0], (list, tuple, set, frozenset)):
+            raise TypeError(f"In needs at least one value, each as an argument of its own: write In({field!r:.80}, *values)")
+        super().__init__(field, values, {"in": _json_array(_operand(value, f"a value of {field!r:.80}") for value in values)})
+
+
+class Between(Filter):
+    """Holds if the field is from start (inclusive) to end (exclusive). One of them may be left out. No range includes null."""
+
+    def __init__(self, field: str, start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED) -> None:
+        bounds = _given(start=start, end=end)
+        if not bounds:
+            raise InvalidRequestError(f"the range of {field!r:.80} has no bound: pass start, end or both")
+        super().__init__(field, bounds.values(), {name: _operand(bound, f"{name} of {field!r:.80}") for name, bound in bounds.items()})
+
+
+class Exists(Filter):
+    """Holds if the record has this member, even if that is null."""
+
+    def __init__(self, field: str) -> None:
+        super().__init__(field, (), {"exists": "true"})
+
+
+class Absent(Filter):
+    """Holds if the record lacks this member."""
+
+    def __init__(self, field: str) -> None:
+        super().__init__(field, (), {"exists": "false"})
+
+
+def _typed_field(short: str, values: Iterable[Operand]) -> Dict[str, str]:
+    """Returns the field of a filter, with its own type or else that of the values. Nodes refuse the other values that do not fit."""
+    field = _parse_field(short, "")
+    kinds = {next(kind for cls, kind in _TYPE_OF_VALUE.items() if isinstance(value, cls)) for value in values if value is not None}
+    if "decimal" in kinds:
+        kinds.discard("number")
+    if not field["type"] and len(kinds) > 1:
+        raise InvalidRequestError(f"the values of {short!r:.80} have the types {' and '.join(sorted(kinds))}: pass values of one type")
+    field["type"] = field["type"] or next(iter(kinds), "text")
+    if "time" in kinds and field["type"] != "time":  # A node cannot tell a time from a text.
+        raise InvalidRequestError(f"{short!r:.80} is compared with a datetime: give the field the type time, or leave its type out")
+    return field
+
+
+def _filter_members(where: Sequence[Filter], on_misfits: OnMisfits) -> Dict[str, str]:
+    """Returns those of the two members that are set, as JSON text. Nodes of 0.9.0 refuse both."""
+    _require_list(where, "where", '[In("/state", "paid")]')
+    for i, condition in enumerate(where):
+        if not isinstance(condition, Filter):
+            raise TypeError(f"where[{i}] is of type {type(condition).__name__}: pass ringkv.In, Between, Exists or Absent")
+    if on_misfits not in (None, "fail", "report"):
+        raise InvalidRequestError(f'on_misfits is {on_misfits!r:.80}: pass "fail" or "report"')
+    members = {"where": _json_array(condition._json for condition in where)} if where else {}
+    if on_misfits:
+        members["on_misfits"] = json.dumps(on_misfits)
+    return members
+
+
+def _post_selection(client: _Requester, request: _Request, members: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
+    """Sends a total, a query or a filtered listing, with members that are JSON text. It explains the refusals of a node of 0.9.0."""
+    request.body = _json_object(members).encode()
+    request.headers["Content-Type"] = "application/json"
+    try:
+        return client._send(request, timeout)
+    except InvalidRequestError as e:
+        if e.code not in ("no_route", "method_not_allowed") and e._where not in ("/where", "/on_misfits"):
+            raise
+        error = InvalidRequestError(f"{request.op}: the node {e.node} is too old for totals and filters: upgrade all nodes of the cluster")
+        error.code, error.node = "upgrade_pending", e.node
+        raise error from e
 
 
 # ------------------------------------------------------------------------------------------------------------------------------- _tenure.py
@@ -3899,6 +4119,52 @@ class _EntryPages:
         return page
 
 
+# ------------------------------------------------------------------------------------------------------------------------------ _misfits.py
+# Tells the program about misfits: records that might match a request, but have a field that does not fit its type.
+
+
+_MOST_MISFITS = 1000  # Nodes stop counting there.
+
+
+class _Misfits:
+    """Adds up the misfits of one call. Each page reports only those that no earlier page has reported."""
+
+    def __init__(self, op: str, prefix: bytes) -> None:
+        self._op, self._prefix = op, prefix
+        self._count = 0
+        self._key = ""  # of the first one, without the client's prefix
+        self._warned = 0  # The last warning had this count.
+
+    def add(self, answer: Mapping[str, Any]) -> None:
+        """Counts the misfits of a page, a total or a problem document."""
+        found = answer.get("misfits", {})
+        self._count = min(self._count + int(found.get("count", 0)), _MOST_MISFITS)
+        self._key = self._key or _short(self._prefix, found)
+
+    def warn(self, ended: bool = True) -> None:
+        """Warns of the first misfits at once, because the program may leave its loop. It warns of further ones when the call has ended.
+
+        Only a public method may call this, and only in the program's thread. The warning then names the line that has called that method.
+        """
+        if self._count > self._warned and (ended or not self._warned):
+            self._warned = self._count
+            warning = MisfitWarning(f"{self._describe()}. The result has no misfits: correct the record, or the type of the field")
+            warning.count, warning.key = self._count, self._key
+            warnings.warn(warning, stacklevel=3)
+
+    def error(self) -> MisfitsError:
+        remedy = 'correct the record or the type of the field, or pass on_misfits="report" for a result without misfits'
+        error = MisfitsError(f"{self._describe()}: {remedy}")
+        error.count, error.key = self._count, self._key
+        return error
+
+    def _describe(self) -> str:
+        if self._count == 1:
+            return f"{self._op}: the record {self._key!r} might match, but has a field that does not fit its type"
+        count = f"at least {self._count}" if self._count == _MOST_MISFITS else self._count
+        return f"{self._op}: {count} records, such as {self._key!r}, might match, but have a field that does not fit its type"
+
+
 # --------------------------------------------------------------------------------------------------------------------------------- _call.py
 # Judges the attempts of one request: whether to retry, whether the outcome is unknown, and which error to raise.
 
@@ -3947,6 +4213,7 @@ class _Call:
         self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
         self._after = 0.0  # the node's Retry-After
         self._backoff = 0.025
+        self._node_is_late = math.inf  # from then on, the node has used up nearly all its time for the last attempt
         self._interruption = _interruption.get()
         self._reserve = _reserve(deadline - self.started) if request.timed else 0.0
 
@@ -3975,8 +4242,11 @@ class _Call:
 
     def node_millis(self) -> int:
         """How long the node may take for an attempt that begins now."""
-        left = min(self.deadline - time.monotonic(), _WRITE)
-        return max(int(1000 * (left - min(max(self._reserve, self.request.reserve), left / 2))), 0)
+        now = time.monotonic()
+        left = min(self.deadline - now, self.request.longest_attempt)
+        seconds = left - min(max(self._reserve, self.request.reserve), left / 2)
+        self._node_is_late = now + 0.9 * seconds
+        return max(int(1000 * seconds), 0)
 
     def may_use(self, token: str) -> bool:
         """Whether the next attempt may have this access token. Nodes recognize a retry only under the same principal."""
@@ -4016,6 +4286,9 @@ class _Call:
         error.node = node.address
         if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held", "index_exists"):
             raise error  # this holds for all attempts
+        error._outlasted = self.request.total and code == "unavailable" and time.monotonic() >= self._node_is_late
+        if error._outlasted:
+            raise error  # another attempt would compute the same, in no more time
         self._after, self.failure = answer.retry_after(), error
         server = answer.status >= 500 and code != "disk_full"
         unclear = server or answer.status == 408  # a proxy may send that after it has passed the request on
@@ -4083,7 +4356,7 @@ class _Call:
             detail = "this is the peer port of a node: use its --http address"
         if self._prefix:
             detail = self._without_prefix(detail, code, failed)
-        error = kind(f"{self.request.op}: {detail}")
+        error = self._misfits_error(problem) if code == "misfits" else kind(f"{self.request.op}: {detail}")
         error.code, error.replayed = code, answer.replayed
         error._where = problem.get("where", "")
         if isinstance(error, KeyReusedError):
@@ -4097,6 +4370,11 @@ class _Call:
                 for f in failed
             ]
         return error
+
+    def _misfits_error(self, problem: Dict[str, Any]) -> Error:
+        misfits = _Misfits(self.request.op, self._prefix)
+        misfits.add(problem)
+        return misfits.error()
 
     def _without_prefix(self, detail: str, code: str, failed: List[Dict[str, Any]]) -> str:
         """The text of a problem, with the keys as the client names them."""
@@ -6004,36 +6282,80 @@ class _Worker:
         )
 
 
+# -------------------------------------------------------------------------------------------------------------------------- _index_names.py
+# The names under which a cluster stores indexes. A client with a prefix has names of its own, the same as in the Go SDK.
+
+
+_LONGEST_NAME = 64
+_SHARED_SECONDS = 60.0  # For so long, a client relies on having no index of its own with some name.
+
+
+def _own_suffix(prefix: bytes) -> str:
+    """Returns what a client with this prefix appends to the names of its indexes."""
+    return "." + hashlib.sha256(prefix).hexdigest()[:12] if prefix else ""
+
+
+def _check_index_name(name: str, suffix: str = "") -> None:
+    """A valid name needs no escapes in a path, and cannot lead to another route."""
+    if not isinstance(name, str):
+        raise TypeError(f"the index name is of type {type(name).__name__}: pass a str")
+    most = _LONGEST_NAME - len(suffix)
+    if len(name) > most or not re.fullmatch("[A-Za-z][A-Za-z0-9_.-]*", name):
+        raise InvalidRequestError(f'index name {name!r:.80}: use 1 to {most} letters, digits, "-", "_" or ".", and begin with a letter')
+
+
+def _own_name(prefix: bytes, name: str) -> str:
+    """Returns the stored name of an index that a client with this prefix creates."""
+    suffix = _own_suffix(prefix)
+    _check_index_name(name, suffix)
+    return name + suffix
+
+
+class _IndexNames:
+    """Finds the index that a query or a total means: the client's own one if that exists, and otherwise the shared one with that name.
+
+    It remembers which own indexes do not exist, so that a query of a shared index needs only one request. All threads may use it.
+    """
+
+    def __init__(self) -> None:
+        self._absent_until: Dict[str, float] = {}  # by the stored name of an own index
+
+    def created(self, stored: str) -> None:
+        self._absent_until.pop(stored, None)
+
+    def ask(self, prefix: bytes, name: str, request: Callable[[str], T]) -> T:
+        """Calls request with the stored names that name may stand for, until one of them has a result."""
+        own = name + _own_suffix(prefix)
+        if own == name or len(own) > _LONGEST_NAME:
+            return request(name)
+        first, second = (name, own) if time.monotonic() < self._absent_until.get(own, 0) else (own, name)
+        try:
+            return request(first)
+        except InvalidRequestError as e:
+            if not _is_other_index(e):
+                raise
+            refusal = e
+        try:
+            result = request(second)
+        except InvalidRequestError as e:
+            raise (refusal if second == own and _is_other_index(e) else e) from None  # The error names the index as the caller does.
+        if second == own:
+            self.created(own)
+        elif isinstance(refusal, IndexNotFoundError):
+            self._absent_until[own] = time.monotonic() + _SHARED_SECONDS
+        return result
+
+
+def _is_other_index(refusal: InvalidRequestError) -> bool:
+    """Nodes blame the cursor of a query, if it has one, for an index that does not exist."""
+    return isinstance(refusal, IndexNotFoundError) or refusal._where == "/cursor"
+
+
 # ------------------------------------------------------------------------------------------------------------------------------ _indexes.py
 # Creates, drops and lists indexes.
 
 
-_FIELD_TYPES = ("text", "number", "time", "boolean")
-
-
-def _index_target(name: str) -> str:
-    """Returns the path of an index. A valid name needs no escapes, and cannot lead to another route."""
-    if not isinstance(name, str):
-        raise TypeError(f"the index name is of type {type(name).__name__}: pass a str")
-    if not re.fullmatch("[A-Za-z][A-Za-z0-9_.-]{0,63}", name):
-        raise InvalidRequestError(f'index name {name!r:.80}: use 1 to 64 letters, digits, "-", "_" or ".", and begin with a letter')
-    return "/v1/indexes/" + name
-
-
-def _parse_field(short: str) -> Dict[str, str]:
-    """Parses a field such as "/created:time". The text after the last colon is the type only if it names one."""
-    if not isinstance(short, str):
-        raise TypeError(f'a field is of type {type(short).__name__}: pass a JSON Pointer with an optional type, such as "/due:time"')
-    short = _utf8(short, "field")
-    pointer, colon, kind = short.rpartition(":")
-    if colon and kind in _FIELD_TYPES:
-        return {"field": pointer, "type": kind}
-    return {"field": short, "type": "text"}
-
-
-def _short_field(field: Dict[str, str]) -> str:
-    """Is the inverse of _parse_field."""
-    return field["field"] if _parse_field(field["field"]) == field else f"{field['field']}:{field['type']}"
+_INDEXES = "/v1/indexes"
 
 
 def _send_to_indexes(client: _Requester, request: _Request, timeout: Optional[Seconds]) -> _Answer:
@@ -6045,38 +6367,34 @@ def _send_to_indexes(client: _Requester, request: _Request, timeout: Optional[Se
     return client._send(request, timeout)
 
 
-def _request_page(client: _Requester, name: str, body: str, timeout: Optional[Seconds]) -> Any:
-    """Sends the JSON text of a query, and returns its page."""
-    request = _Request(_quoted("query", name), "POST", _index_target(name) + "/query", body.encode(), {"Content-Type": "application/json"})
-    return _send_to_indexes(client, request, timeout).json()
-
-
-def _require_no_prefix(client: _Requester, op: str) -> None:
-    if client._prefix:
-        raise InvalidRequestError(f"{op}: a client with a prefix can only query indexes: use the client that with_prefix was called on")
+def _request_page(client: _Requester, op: str, stored: str, members: Dict[str, str], timeout: Optional[Seconds]) -> Any:
+    """Queries the index with this stored name, and returns its page. The members are JSON text. It listens as _send_to_indexes does."""
+    return _post_selection(client, _Request(op, "POST", f"{_INDEXES}/{stored}/query", timed=True, slow=True), members, timeout).json()
 
 
 def _drop_index(client: _Requester, name: str, timeout: Optional[Seconds]) -> None:
-    target = _index_target(name)
-    op = _quoted("drop_index", name)
-    _require_no_prefix(client, op)
-    _send_to_indexes(client, _Request(op, "DELETE", target, write=True), timeout)
+    target = f"{_INDEXES}/{_own_name(client._prefix, name)}"
+    _send_to_indexes(client, _Request(_quoted("drop_index", name), "DELETE", target, write=True), timeout)
 
 
 def _list_indexes(client: _Requester, op: str, timeout: Optional[Seconds]) -> List[IndexStatus]:
-    _require_no_prefix(client, op)
-    answer = _send_to_indexes(client, _Request(op, "GET", "/v1/indexes"), timeout)
-    return [_index_status(index) for index in answer.json()["indexes"]]
+    """Returns the indexes. A client with a prefix gets only its own."""
+    indexes = _send_to_indexes(client, _Request(op, "GET", _INDEXES), timeout).json()["indexes"]
+    own = (_index_status(client._prefix, index) for index in indexes if index["name"].endswith(_own_suffix(client._prefix)))
+    return sorted(own, key=lambda status: status.name)
 
 
-def _index_status(index: Dict[str, Any]) -> IndexStatus:
-    prefix = _text(_from_json(index, "prefix") or b"")
+def _index_status(own: bytes, index: Dict[str, Any]) -> IndexStatus:
+    """Returns an index as a client whose prefix is own names it."""
+    name = index["name"].removesuffix(_own_suffix(own))
+    prefix = _text((_from_json(index, "prefix") or b"").removeprefix(own))
     fields = [_short_field(field) for field in index["fields"]]
-    return IndexStatus(index["name"], prefix, fields, index.get("bytes", 0), index.get("building", {}), index.get("misfits", 0))
+    return IndexStatus(name, prefix, fields, index.get("bytes", 0), index.get("building", {}), index.get("misfits", 0))
 
 
 class _IndexClient(_Requester, Protocol):
     _creations: Set[_Creation]  # Closing the client ends the waits of these calls.
+    _index_names: _IndexNames
 
 
 class _Creation:
@@ -6084,41 +6402,52 @@ class _Creation:
 
     def __init__(self, client: _IndexClient, name: str, timeout: Optional[Seconds]) -> None:
         self._client, self._name = client, name
-        self._target = _index_target(name)
+        self._stored_name = _own_name(client._prefix, name)
         self._op = _quoted("create_index", name)
         self._deadline = math.inf if timeout is None else time.monotonic() + _seconds(timeout)
         self.closed = threading.Event()  # Client.close sets it.
 
-    def run(self, prefix: Data, fields: Sequence[str], all_keys: bool) -> IndexStatus:
-        _require_no_prefix(self._client, self._op)
+    def run(self, prefix: Data, fields: Sequence[str], optional: Sequence[str], all_keys: bool) -> IndexStatus:
         if not _bytes(prefix, "prefix") and not all_keys:
             raise InvalidRequestError(f'{self._op}: the prefix is empty: pass one such as "orders/", or all_keys=True to index every key')
         if prefix and all_keys:
             raise InvalidRequestError(f'{self._op}: all_keys=True covers every key: pass "" as the prefix, or leave all_keys out')
-        if not isinstance(fields, (list, tuple)):
-            raise TypeError(f'fields is of type {type(fields).__name__}: pass a list, such as ["/seller", "/created:time"]')
-        definition: Dict[str, Any] = {**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]}
-        for short in fields:
-            if ":" in short and _parse_field(short)["field"] == short:
-                warning = "%s: %r is a text field with a colon in its name. The types are %s. If you mean that name, add :text"
-                logging.getLogger("ringkv").warning(warning, self._op, short, ", ".join(_FIELD_TYPES))
+        _require_list(fields, "fields", '["/seller", "/created:time"]')
+        whole = self._client._prefix + _bytes(prefix, "prefix")
+        plain: Dict[str, Any] = {**_json_field("prefix", whole, "prefix"), "fields": [_parse_field(field) for field in fields]}
+        definition: Dict[str, Any] = {**plain, "fields": self._mark_optional(plain["fields"], optional)}
+        if not whole:
+            definition["all_keys"] = True
         self._client._creations.add(self)
         try:
-            return self._wait_until_ready(self._put_for_all_keys(definition) if all_keys else self._put(definition))
+            return self._wait_until_ready(self._create(definition, plain))
         finally:
+            self._client._index_names.created(self._stored_name)
             self._client._creations.discard(self)
 
-    def _put(self, definition: Dict[str, Any]) -> IndexStatus:
-        request = _Request(self._op, "PUT", self._target, json.dumps(definition).encode(), {"Content-Type": "application/json"}, write=True)
-        return _index_status(_send_to_indexes(self._client, request, self._left()).json())
+    def _mark_optional(self, fields: List[Dict[str, str]], optional: Sequence[str]) -> List[Dict[str, Any]]:
+        _require_list(optional, "optional", '["/paid"]')
+        pointers = {_parse_field(short)["field"] for short in optional}
+        if unknown := pointers - {field["field"] for field in fields}:
+            raise InvalidRequestError(f"{self._op}: optional has {min(unknown)!r:.80}, which is not in fields: name fields of the index")
+        return [{**field, "optional": True} if field["field"] in pointers else field for field in fields]
 
-    def _put_for_all_keys(self, definition: Dict[str, Any]) -> IndexStatus:
+    def _create(self, definition: Dict[str, Any], plain: Dict[str, Any]) -> IndexStatus:
+        """plain is the definition without all_keys and optional. A node of 0.9.0 refuses these members, and needs neither."""
         try:
-            return self._put({**definition, "all_keys": True})
+            return self._put(definition)
         except InvalidRequestError as e:
-            if e._where != "/all_keys":
+            for i, given in enumerate(plain["fields"]):
+                if e._where == f"/fields/{i}/field" and given["field"].startswith("/"):  # The node names only the member of the HTTP API.
+                    e.args = (f"{e}. In Python, optional=[{_short_field(given)!r}] declares it optional",)
+            if not re.fullmatch("/all_keys|/fields/[0-9]+/optional", e._where):
                 raise
-        return self._put(definition)  # A node of 0.9.0 does not know that member, and takes the empty prefix instead.
+        return self._put(plain)
+
+    def _put(self, definition: Dict[str, Any]) -> IndexStatus:
+        target, body = f"{_INDEXES}/{self._stored_name}", json.dumps(definition).encode()
+        request = _Request(self._op, "PUT", target, body, {"Content-Type": "application/json"}, write=True)
+        return _index_status(self._client._prefix, _send_to_indexes(self._client, request, self._left()).json())
 
     def _left(self) -> Optional[float]:
         """Returns the timeout of the next request. None stands for that of the client."""
@@ -6160,11 +6489,91 @@ class _Creation:
     def _check_not_dropped(self, timeout: Optional[float]) -> None:
         """A node that reaches no leader lists only the indexes that it knows. But it never answers a query with index_not_found."""
         try:
-            _request_page(self._client, self._name, '{"limit":1,"keys_only":true}', timeout)
+            _request_page(self._client, self._op, self._stored_name, {"limit": "1", "keys_only": "true"}, timeout)
         except IndexNotFoundError:
             raise IndexNotFoundError(f"{self._op}: the index was dropped meanwhile") from None
         except Error:
             pass  # The index may be building, or the token may not read it. The next poll reports an outage.
+
+
+# -------------------------------------------------------------------------------------------------------------------------- _index_range.py
+# The range of an index that a query or a total selects.
+
+
+_LONGEST_TEXT_BOUND = 256  # Nodes refuse a longer start or end for a field of type text.
+
+
+def _index_operand(value: Operand, what: str) -> str:
+    """Is _operand, but gives a time a form that only a field of type time accepts as a bound.
+
+    In JSON a time is a string, so a field of type text would compare its spelling, and silently select a wrong range. Zeros at the end
+    of the fraction leave the instant unchanged, but make the string too long to bound a text.
+    """
+    if not isinstance(value, datetime):
+        return _operand(value, what)
+    text = _rfc3339(value, what)
+    clock, zone = text[: -len("+00:00")], text[-len("+00:00") :]
+    return json.dumps((clock if "." in clock else clock + ".").ljust(_LONGEST_TEXT_BOUND, "0") + zone)
+
+
+class _IndexRange:
+    """The name of an index, with equal, start and end. Client.query documents them."""
+
+    def __init__(
+        self, client: _IndexClient, op: str, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand],
+    ) -> None:
+        _check_index_name(name)
+        _require_list(equal, "equal", '["s7"], with values for the leading fields')
+        self._client, self._op, self._name = client, op, name
+        values = [_index_operand(value, f"equal[{i}]") for i, value in enumerate(equal)]
+        bounds = _given(start=start, end=end)
+        self._members = {"equal": _json_array(values)} if values else {}
+        self._members.update({member: _index_operand(bound, member) for member, bound in bounds.items()})
+        self._equal_times = {i: values[i] for i, value in enumerate(equal) if isinstance(value, datetime)}
+        self._time_bounds = {f"/{member}": member for member, bound in bounds.items() if isinstance(bound, datetime)}
+        self._bounded_field = len(values)
+
+    def ask(self, request: Callable[[str, Dict[str, str]], Any], deadline: float) -> Tuple[str, Any]:
+        """Calls request with the stored name of the index and the members for the range. Returns that name, and the JSON of the answer."""
+
+        def ask_index(stored: str) -> Tuple[str, Any]:
+            self._check_equal_times(stored, deadline)
+            try:
+                answer = request(stored, self._members)
+            except InvalidRequestError as e:
+                if e._where in self._time_bounds:
+                    raise self._no_time_field(self._time_bounds[e._where], self._bounded_field, e) from None
+                raise
+            self._check_prefix(_from_json(answer, "prefix") or b"")
+            return stored, answer
+
+        return self._client._index_names.ask(self._client._prefix, self._name, ask_index)
+
+    def _check_prefix(self, prefix: bytes) -> None:
+        """Refuses an index that reaches beyond the client's prefix. Its pages, cursors and totals would contain other keys."""
+        if not prefix.startswith(self._client._prefix):
+            remedy = "create the index with this client, or use the client that with_prefix was called on"
+            raise InvalidRequestError(f"{self._op}: the index reaches beyond the client's prefix: {remedy}")
+
+    def _check_equal_times(self, stored: str, deadline: float) -> None:
+        """Checks that each datetime in equal meets a field of type time. It asks for an empty range there, which reads no record."""
+        for i, text in self._equal_times.items():
+            empty_range = {"equal": json.dumps([None] * i), "start": text, "end": text}
+            try:
+                _request_page(self._client, self._op, stored, empty_range, deadline - time.monotonic())
+            except InvalidRequestError as e:
+                if e._where in ("/equal", "/start"):
+                    raise self._no_time_field(f"equal[{i}]", i, e) from None
+                raise
+
+    def _no_time_field(self, what: str, field: int, refusal: InvalidRequestError) -> InvalidRequestError:
+        error = InvalidRequestError(
+            f"{self._op}: {what} is a datetime, so field {field + 1} of the index must have the type time. A query cannot skip a field: "
+            'equal needs a value for each field before the time. "ringkv index list" shows the fields. A field is text unless it was '
+            'created as in "/created:time"'
+        )
+        error.code, error.node = refusal.code, refusal.node
+        return error
 
 
 # ------------------------------------------------------------------------------------------------------------------------------ _listing.py
@@ -6188,35 +6597,34 @@ class _Listing:
 
     def __init__(
         self, client: _Requester, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool,
-        snapshot: bool, delimiter: Data,
+        snapshot: bool, delimiter: Data, where: Sequence[Filter], on_misfits: OnMisfits,
     ) -> None:
         if limit is not None and limit < 0:
             raise InvalidRequestError(f"limit is {limit}: pass an int that is not negative, or None for no limit")
-        params = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}
+        keys = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}
         for name, bound in (("start", start), ("end", end)):
             if key := _bytes(bound, name):
-                params[name] = client._prefix + key
-        for name, is_set in (("keys_only", keys_only), ("reverse", reverse)):
-            if is_set:
-                params[name] = b"true"
-        self._params = {name: value for name, value in params.items() if value}
-        if snapshot:
-            self._params["consistency"] = b"snapshot"
+                keys[name] = client._prefix + key
+        params = {**keys, "keys_only": bool(keys_only), "reverse": bool(reverse), "consistency": "snapshot" if snapshot else ""}
+        self._params: Dict[str, Any] = {name: value for name, value in params.items() if value}  # Only keys are bytes.
+        self._filter = _filter_members(where, on_misfits)
         self._client, self._prefix, self._reverse, self._snapshot = client, prefix, reverse, snapshot
         self._op = _quoted("list", prefix)
         self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
+        self.misfits = _Misfits(self._op, client._prefix)
         self.ended = self._wanted <= 0
 
     def next_page(self, timeout: Optional[Seconds]) -> List[Item]:
         """Returns the next items. A page may be empty although the listing has not ended."""
-        self._params["limit"] = b"%d" % min(self._wanted, _LARGEST_PAGE if self._snapshot else _PAGE)
+        self._params["limit"] = int(min(self._wanted, _LARGEST_PAGE if self._snapshot else _PAGE))
         page = self._request_page(timeout)
+        self.misfits.add(page)
         items = list(self._items(page))
         if len(items) > self._wanted:
             del items[int(self._wanted) :]
         self._wanted -= len(items)
         cursor = page.get("next_cursor") or ""
-        self._params = {"cursor": cursor.encode()}
+        self._params = {"cursor": cursor}
         self.ended = self._wanted < 1 or not cursor
         return items
 
@@ -6230,91 +6638,83 @@ class _Listing:
     @_hooked("list", "self._prefix")
     def _request_page(self, timeout: Optional[Seconds]) -> Any:
         """Returns the JSON of a page. A snapshot must come from one request, because a second page would have another point in time."""
-        request = _Request(self._op, "GET", "/v1/kv?" + urllib.parse.urlencode(self._params), slow=self._snapshot)
-        page = self._client._send(request, timeout).json()
+        page = self._request(self._params, {}, timeout).json()
         if self._snapshot and page.get("next_cursor") and len(page["items"]) < self._wanted:
-            return {"items": self._stream_items(timeout)}
+            return self._stream(timeout)
         return page
 
-    def _stream_items(self, timeout: Optional[Seconds]) -> List[Any]:
-        """Returns all items of the listing, by one request."""
-        target = "/v1/kv?" + urllib.parse.urlencode({name: value for name, value in self._params.items() if name != "limit"})
-        answer = self._client._send(_Request(self._op, "GET", target, headers={"Accept": "application/x-ndjson"}, slow=True), timeout)
+    def _stream(self, timeout: Optional[Seconds]) -> Dict[str, Any]:
+        """Returns the whole listing as one page, by one request."""
+        params = {name: value for name, value in self._params.items() if name != "limit"}
+        answer = self._request(params, {"Accept": "application/x-ndjson"}, timeout)
         lines = [_Answer(answer.status, answer.headers, line).json() for line in answer.body.splitlines()]
-        if not lines or lines.pop() != {"end": True, "count": len(lines)}:
+        last = lines.pop() if lines else {}
+        if last.get("end") is not True or last.get("count") != len(lines):
             raise UnavailableError(f"{self._op}: the stream was cut")
-        return lines
+        return {**last, "items": lines}
+
+    def _request(self, params: Dict[str, Any], headers: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
+        """Only a listing with a filter uses POST, because nodes of 0.9.0 lack that route."""
+        if not self._filter:
+            query = urllib.parse.urlencode({name: "true" if value is True else value for name, value in params.items()})
+            return self._client._send(_Request(self._op, "GET", "/v1/kv?" + query, headers=headers, slow=self._snapshot), timeout)
+        members = dict(self._filter)
+        for name, value in params.items():
+            members.update(_json_texts(_json_field(name, value, name) if isinstance(value, bytes) else {name: value}))
+        request = _Request(self._op, "POST", "/v1/list", headers=headers, timed=not self._snapshot, slow=True)
+        return _post_selection(self._client, request, members, timeout)
 
 
 # -------------------------------------------------------------------------------------------------------------------------------- _query.py
 # Queries an index page by page.
 
 
-Operand = Union[str, int, float, Decimal, bool, datetime, None]  # a value with which a field is compared
-
-_LONGEST_TEXT_BOUND = 256  # Nodes refuse a longer start or end for a field of type text.
+_MOST_QUERY_KEYS = 5_000_000  # One query remembers so many keys.
 
 
-def _operand(value: Operand, what: str) -> str:
-    """Returns the JSON text of a value, without rounding."""
-    if value is None or isinstance(value, (str, bool)):
-        return json.dumps(value)
-    if isinstance(value, datetime):
-        return _time_operand(value, what)
-    if not isinstance(value, (int, float, Decimal)):
-        raise TypeError(f"{what} is of type {type(value).__name__}: pass a str, int, float, Decimal, bool, or a datetime with a time zone")
-    # A float gets the digits with which json.dumps stores it. Unlike str, Decimal takes an int of any length.
-    number = Decimal(json.dumps(value) if isinstance(value, float) else value)
-    if not number.is_finite():
-        raise InvalidRequestError(f"{what} is {value}: pass a finite number")
-    return str(number)
+class _ReturnedKeys:
+    """The keys that a query has returned, as hashes of 128 bits. They are packed into buckets, because a set needs far more memory."""
 
+    def __init__(self) -> None:
+        self._buckets: DefaultDict[bytes, bytearray] = collections.defaultdict(bytearray)  # by the first two bytes of the hash
+        self.count = 0
 
-def _time_operand(value: datetime, what: str) -> str:
-    """Returns the JSON text of a time, in a form that only a field of type time accepts as a bound.
-
-    In JSON a time is a string, so a field of type text would compare its spelling, and silently select a wrong range. Zeros at the end
-    of the fraction leave the instant unchanged, but make the string too long to bound a text.
-    """
-    text = _rfc3339(value, what)
-    clock, zone = text[: -len("+00:00")], text[-len("+00:00") :]
-    return json.dumps((clock if "." in clock else clock + ".").ljust(_LONGEST_TEXT_BOUND, "0") + zone)
-
-
-def _json_object(members: Dict[str, str]) -> str:
-    """Joins members whose values are JSON text already. json.dumps cannot write a Decimal as a number."""
-    return "{" + ",".join(f'"{name}":{text}' for name, text in members.items()) + "}"
+    def add(self, key: str) -> bool:
+        """Returns whether the key is new."""
+        digest = hashlib.blake2b(_bytes(key, "key"), digest_size=16).digest()
+        bucket = self._buckets[digest[:2]]
+        if digest in bucket:
+            return False
+        bucket += digest
+        self.count += 1
+        return True
 
 
 class _Query:
-    """One call of Client.query or Client.query_page, which document the arguments. It sends requests only for next_page."""
+    """One call of Client.query or Client.query_page, which document the arguments. It sends requests only for its pages."""
 
     def __init__(
-        self, client: _Requester, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand], misfits: bool,
-        reverse: bool, limit: Optional[int], keys_only: bool, cursor: Optional[str],
+        self, client: _IndexClient, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand],
+        misfits: bool, where: Sequence[Filter], on_misfits: OnMisfits, reverse: bool, limit: Optional[int], keys_only: bool,
+        cursor: Optional[str],
     ) -> None:
-        _index_target(name)
-        self._client, self._name, self._op = client, name, _quoted("query", name)
-        if not isinstance(equal, (list, tuple)):
-            raise TypeError(f'equal is of type {type(equal).__name__}: pass a list of values for the leading fields, such as ["s7"]')
+        _check_index_name(name)
+        self._client, self._op = client, _quoted("query", name)
         if cursor is not None and not isinstance(cursor, str):
             raise TypeError(f"cursor is of type {type(cursor).__name__}: pass the cursor that query_page has returned, a str")
         if limit is not None and (isinstance(limit, bool) or not isinstance(limit, int) or limit < 0):
             raise InvalidRequestError(f"limit is {limit!r:.80}: pass an int that is not negative, or None for no limit")
-        values = [_operand(value, f"equal[{i}]") for i, value in enumerate(equal)]
-        bounds = _given(start=start, end=end)
         flags = {"misfits": misfits, "reverse": reverse, "keys_only": keys_only}
 
-        # The first request has these members. Later ones need only the cursor, which remembers them.
-        self._selection = {"equal": f"[{','.join(values)}]"} if values else {}
-        self._selection.update({member: _operand(bound, member) for member, bound in bounds.items()})
-        self._selection.update({member: "true" for member, is_set in flags.items() if is_set})
-        self._equal_times = {i: values[i] for i, value in enumerate(equal) if isinstance(value, datetime)}
-        self._time_bounds = {f"/{member}": member for member, bound in bounds.items() if isinstance(bound, datetime)}
-        self._bounded_field = len(values)
+        # Only the first request has the range and the flags, because the cursor remembers them. Each request has the filter.
+        self._range = _IndexRange(client, self._op, name, equal, start, end)
+        self._flags = {member: "true" for member, is_set in flags.items() if is_set}
+        self._filter = _filter_members(where, on_misfits)
+        self._stored_name = ""  # The first page sets it.
         self._cursor = cursor or None
-        self._is_first = True
+        self._returned = None if misfits else _ReturnedKeys()  # Misfits come in the order of their keys, so none can recur.
         self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
+        self.misfits = _Misfits(self._op, client._prefix)
         self.ended = limit == 0
 
     def one_page(self, timeout: Optional[Seconds]) -> Tuple[List[Item], Optional[str]]:
@@ -6330,61 +6730,149 @@ class _Query:
     @_hooked("query")
     def _read(self, size: int, timeout: Optional[Seconds]) -> List[Item]:
         deadline = time.monotonic() + self._client._limit(timeout)
-        members = {"limit": "%d" % min(self._wanted, size)}
+        members = {"limit": "%d" % min(self._wanted, size), **self._filter}
         if self._cursor:
             members["cursor"] = json.dumps(self._cursor)
-        if self._is_first:
-            members.update(self._selection)
-            self._check_equal_times(deadline)
-        page = self._request(members, deadline)
-        self._check_prefix(_from_json(page, "prefix") or b"")
-        items = list(_page_items(self._client._prefix, page["items"]))
+        page = self._later_page(members, deadline) if self._stored_name else self._first_page(members, deadline)
+        items = self._new_items(page)
+        self.misfits.add(page)
         self._wanted -= len(items)
         self._cursor = page.get("next_cursor") or None
-        self._is_first = False
         self.ended = self._wanted < 1 or not self._cursor
         return items
 
-    def _request(self, members: Dict[str, str], deadline: float) -> Any:
-        """Returns a page. It replaces the errors that are about something which the caller has not given."""
+    def _first_page(self, members: Dict[str, str], deadline: float) -> Any:
+        def request(stored: str, selection: Dict[str, str]) -> Any:
+            return _request_page(self._client, self._op, stored, {**members, **selection, **self._flags}, deadline - time.monotonic())
+
+        self._stored_name, page = self._range.ask(request, deadline)
+        return page
+
+    def _later_page(self, members: Dict[str, str], deadline: float) -> Any:
         try:
-            return _request_page(self._client, self._name, _json_object(members), deadline - time.monotonic())
+            return _request_page(self._client, self._op, self._stored_name, members, deadline - time.monotonic())
         except InvalidRequestError as e:
-            if e._where == "/cursor" and not self._is_first:
+            if e._where == "/cursor":  # which the caller has not given
                 raise IndexNotFoundError(f"{self._op}: the index was dropped during the query") from None
-            if e._where in self._time_bounds:
-                raise self._no_time_field(self._time_bounds[e._where], self._bounded_field, e) from None
             raise
 
-    def _check_prefix(self, prefix: bytes) -> None:
-        """Refuses an index that reaches beyond the client's prefix. Its pages would have gaps, and its cursors would contain other keys."""
-        if not prefix.startswith(self._client._prefix):
-            remedy = "use the client that with_prefix was called on"
-            raise InvalidRequestError(f"{self._op}: the index reaches beyond the client's prefix: {remedy}")
+    def _new_items(self, page: Any) -> List[Item]:
+        """Returns the items that the query has not returned before. A record that moves forward in the index is met again."""
+        items = list(_page_items(self._client._prefix, page["items"]))
+        if self._returned is None:
+            return items
+        items = [item for item in items if self._returned.add(item.key)]
+        if self._returned.count > _MOST_QUERY_KEYS:
+            raise InvalidRequestError(
+                f"{self._op}: a query returns at most {_MOST_QUERY_KEYS:,} keys, because it remembers them to return none twice: "
+                "use query_page, list or totals"
+            )
+        return items
 
-    def _check_equal_times(self, deadline: float) -> None:
-        """Checks that each datetime in equal meets a field of type time. It asks for an empty range there, which reads no record."""
-        for i, text in self._equal_times.items():
-            empty_range = _json_object({"equal": json.dumps([None] * i), "start": text, "end": text})
-            try:
-                _request_page(self._client, self._name, empty_range, deadline - time.monotonic())
-            except InvalidRequestError as e:
-                if e._where in ("/equal", "/start"):
-                    raise self._no_time_field(f"equal[{i}]", i, e) from None
-                raise
 
-    def _no_time_field(self, what: str, field: int, refusal: InvalidRequestError) -> InvalidRequestError:
-        error = InvalidRequestError(
-            f"{self._op}: {what} is a datetime, so field {field + 1} of the index must have the type time. A query cannot skip a field: "
-            'equal needs a value for each field before the time. "ringkv index list" shows the fields. A field is text unless it was '
-            'created as in "/created:time"'
-        )
-        error.code, error.node = refusal.code, refusal.node
-        return error
+# ------------------------------------------------------------------------------------------------------------------------------- _totals.py
+# Counts and sums records on the nodes.
+
+
+Bound = _Omissible[Union[Operand, bytes]]  # a key, or with an index a value of a field
+
+
+def _request_total(client: _Requester, op: str, members: Dict[str, str], timeout: Optional[Seconds]) -> Any:
+    """Returns the JSON of a total, with each number as a Decimal."""
+    request = _Request(op, "POST", "/v1/totals", timed=True, slow=True, total=True)
+    return _post_selection(client, request, members, timeout).json(parse_int=Decimal, parse_float=Decimal)
+
+
+def _count(client: _Reader, prefix: Data, timeout: Optional[Seconds]) -> int:
+    """Counts by a total. It lists the keys if that is refused, as by an old node, or if it needs more time than a request has."""
+    selection = _json_texts(_bounds(client._prefix, prefix, "", ""))
+    try:
+        return int(_request_total(client, _quoted("count", prefix), selection, timeout)["groups"][0]["count"])
+    except Error as e:
+        if not (e._outlasted or e.code == "forbidden" or e.code and isinstance(e, InvalidRequestError)):
+            raise
+    return sum(1 for _ in client.list(prefix, keys_only=True, timeout=timeout))
+
+
+def _field_value(value: Any, field: Dict[str, str]) -> Any:
+    """Returns a value of a total as the program gets it. A time outside the years 1 to 9999 stays a str."""
+    if value is None or field["type"] != "time":
+        return value
+    found = re.fullmatch(r"((?!0000)\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:\.(\d+))?Z", value)
+    if not found:
+        return value
+    year, month, day, hour, minute, second = map(int, found.groups()[:6])
+    microsecond = int((found[7] or "").ljust(6, "0")[:6])
+    return datetime(year, month, day, hour, minute, second, microsecond, timezone.utc)
+
+
+def _field_total(total: Dict[str, Any], field: Dict[str, str]) -> FieldTotal:
+    return FieldTotal(int(total["count"]), total.get("sum"), _field_value(total["min"], field), _field_value(total["max"], field))
+
+
+class _Total:
+    """One call of Client.totals, which documents the arguments."""
+
+    def __init__(
+        self, client: _IndexClient, prefix: Data, start: Any, end: Any, index: _Omissible[str], equal: Sequence[Operand],
+        where: Sequence[Filter], group_by: Sequence[str], of: Sequence[str], on_misfits: OnMisfits,
+    ) -> None:
+        self._client, self._prefix = client, _bytes(prefix, "prefix")
+        _require_list(group_by, "group_by", '["/carrier"]')
+        _require_list(of, "of", '["/price:decimal"]')
+        self._group_by = [_parse_field(field) for field in group_by]
+        self._of = [_parse_field(field, "number") for field in of]
+        self._members = _filter_members(where, on_misfits)
+        self._members.update({name: json.dumps(fields) for name, fields in (("group_by", self._group_by), ("of", self._of)) if fields})
+        self._range: Optional[_IndexRange] = None
+        if index is OMITTED:
+            self._select_keys(prefix, equal, start, end)
+        else:
+            self._select_index(index, equal, start, end)
+        self.misfits = _Misfits(self._op, client._prefix)
+
+    def _select_keys(self, prefix: Data, equal: Sequence[Operand], start: _Omissible[Data], end: _Omissible[Data]) -> None:
+        self._op = _quoted("totals", prefix)
+        if equal not in ((), []):
+            raise InvalidRequestError(f"{self._op}: equal needs an index: to select the records of a prefix by a field, pass where")
+        for name, bound in _given(start=start, end=end).items():
+            if not isinstance(bound, (str, bytes)):
+                raise TypeError(f"{name} is of type {type(bound).__name__}: pass a whole key. To bound a field, pass where or index")
+        self._members.update(_json_texts(_bounds(self._client._prefix, prefix, *_strict_bounds(start, end))))
+
+    def _select_index(self, index: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand]) -> None:
+        _check_index_name(index)
+        self._op = _quoted("totals of the index", index)
+        if self._prefix:
+            raise InvalidRequestError(f"{self._op}: an index has a prefix of its own: pass either prefix or index")
+        self._range = _IndexRange(self._client, self._op, index, equal, start, end)
+
+    def limit(self, timeout: Optional[Seconds]) -> float:
+        """Returns the seconds that the call may take. By default the nodes get their whole minute, even if the client's timeout is less."""
+        return max(self._client._timeout, _TOTAL) if timeout is None else _seconds(timeout)
+
+    @_hooked("totals", "self._prefix")
+    def groups(self, limit: float) -> List[TotalsGroup]:
+        deadline = time.monotonic() + limit
+
+        def request(stored: str, selection: Dict[str, str]) -> Any:
+            members = {"index": json.dumps(stored), **selection, **self._members}
+            return _request_total(self._client, self._op, members, deadline - time.monotonic())
+
+        if self._range:
+            _, answer = self._range.ask(request, deadline)
+        else:
+            answer = _request_total(self._client, self._op, self._members, limit)
+        self.misfits.add(answer)
+        return [self._group(group) for group in answer["groups"]]
+
+    def _group(self, group: Dict[str, Any]) -> TotalsGroup:
+        by = tuple(map(_field_value, group.get("by") or (), self._group_by))
+        return TotalsGroup(by, int(group["count"]), tuple(map(_field_total, group.get("of") or (), self._of)))
 
 
 # -------------------------------------------------------------------------------------------------------------------------- _index_calls.py
-# The methods of Client for indexes.
+# The methods of Client for indexes and totals.
 
 
 class _IndexCalls:
@@ -6392,55 +6880,103 @@ class _IndexCalls:
 
     @_hooked("create index")
     def create_index(
-        self: _IndexClient, name: str, prefix: Data, fields: Sequence[str], *, all_keys: bool = False, timeout: Optional[Seconds] = None,
+        self: _IndexClient, name: str, prefix: Data, fields: Sequence[str], *, optional: Sequence[str] = (), all_keys: bool = False,
+        timeout: Optional[Seconds] = None,
     ) -> IndexStatus:
         """Creates an index of the keys with a prefix, unless it exists, and returns it when it is ready. It needs the permission admin.
 
-        fields has 1 to 4 JSON Pointers. Each may end with its type: ":text", which is the default, ":number", ":time" or ":boolean".
+        fields has 1 to 4 JSON Pointers. Each may end with its type: ":text", which is the default, ":number", ":decimal", ":time" or
+        ":boolean". If the last name of a pointer has a colon, the type is required. A field that none of at least 20 sampled records has
+        is refused as misspelled, unless it is in optional too.
+
         Only a timeout that is given here limits the wait. If the call ends early, the build goes on, and another call resumes the wait.
 
-        An empty prefix is refused unless all_keys is True, which indexes every key of the cluster.
+        An empty prefix is refused unless all_keys is True, which indexes every key of this client. A client with a prefix creates an index
+        of its own, whose name has at most 51 characters. Clients with other prefixes may use the same name.
         """
-        return _Creation(self, name, timeout).run(prefix, fields, all_keys)
+        return _Creation(self, name, timeout).run(prefix, fields, optional, all_keys)
 
     @_hooked("drop index")
     def drop_index(self: _IndexClient, name: str, *, timeout: Optional[Seconds] = None) -> None:
-        """Drops an index within 5 s, and succeeds if there is none. It deletes no record. It needs the permission admin."""
+        """Drops an index within 5 s, and succeeds if there is none. It deletes no record. It needs the permission admin.
+
+        A client with a prefix drops only an index of its own.
+        """
         _drop_index(self, name, timeout)
 
     @_hooked("indexes")
     def indexes(self: _IndexClient, *, timeout: Optional[Seconds] = None) -> List[IndexStatus]:
-        """Returns the indexes that the token may query, ordered by name. With the permission admin or monitor it returns all."""
+        """Returns the indexes that the token may query, ordered by name. With the permission admin or monitor it returns all.
+
+        A client with a prefix gets only its own indexes.
+        """
         return _list_indexes(self, "indexes", timeout)
 
     def query(
         self: _IndexClient, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED,
-        end: _Omissible[Operand] = OMITTED, misfits: bool = False, reverse: bool = False, limit: Optional[int] = None,
-        keys_only: bool = False, cursor: Optional[str] = None, timeout: Optional[Seconds] = None,
+        end: _Omissible[Operand] = OMITTED, misfits: bool = False, where: Sequence[Filter] = (), on_misfits: OnMisfits = None,
+        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
     ) -> Iterator[Item]:
-        """Yields records in the order of an index, at most limit. A client with a prefix can query only the indexes within that prefix.
+        """Yields records in the order of an index, at most limit.
 
         equal has values for the leading fields; None there selects an absent or null field. start (inclusive) and end (exclusive) bound
         the next field, and must not be None. A value has the type of its field, and a datetime needs a time zone. misfits selects only
         the records with a field that does not fit its type. cursor continues after a page of query_page.
 
+        where filters the selected records. on_misfits is as in totals, but its default is "report".
+
         It asks page by page; timeout is for each, and includes waiting for a build. Even one page may show half of a transaction. A record
-        whose indexed fields change meanwhile may appear twice, or not at all.
+        whose indexed fields change meanwhile may be missing, but no key appears twice. For that it remembers the keys, and raises an
+        InvalidRequestError beyond 5,000,000 of them.
+
+        A client with a prefix uses its own index with this name. If it has none, it uses the shared one, which must lie within its prefix.
         """
-        query = _Query(self, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
+        query = _Query(self, name, equal, start, end, misfits, where, on_misfits, reverse, limit, keys_only, cursor)
         while not query.ended:
-            yield from query.next_page(timeout)
+            items = query.next_page(timeout)
+            query.misfits.warn(query.ended)
+            yield from items
 
     def query_page(
         self: _IndexClient, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED,
-        end: _Omissible[Operand] = OMITTED, misfits: bool = False, reverse: bool = False, limit: Optional[int] = None,
-        keys_only: bool = False, cursor: Optional[str] = None, timeout: Optional[Seconds] = None,
+        end: _Omissible[Operand] = OMITTED, misfits: bool = False, where: Sequence[Filter] = (), on_misfits: OnMisfits = None,
+        reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
+        timeout: Optional[Seconds] = None,
     ) -> Tuple[List[Item], Optional[str]]:
         """Returns one page of query, and the cursor for the next. A page may be short or empty: only the cursor None marks the end.
 
-        It has at most limit items, by default 500, and never more than 1,000. With a cursor, leave the other arguments out or repeat them.
+        It has at most limit items, by default 500, and never more than 1,000. With a cursor, repeat where and on_misfits; the other
+        arguments may be left out. A record whose indexed fields change meanwhile may appear on several pages.
         """
-        return _Query(self, name, equal, start, end, misfits, reverse, limit, keys_only, cursor).one_page(timeout)
+        query = _Query(self, name, equal, start, end, misfits, where, on_misfits, reverse, limit, keys_only, cursor)
+        page = query.one_page(timeout)
+        query.misfits.warn()
+        return page
+
+    def totals(
+        self: _IndexClient, prefix: Data = "", *, start: Bound = OMITTED, end: Bound = OMITTED, index: _Omissible[str] = OMITTED,
+        equal: Sequence[Operand] = (), where: Sequence[Filter] = (), group_by: Sequence[str] = (), of: Sequence[str] = (),
+        on_misfits: OnMisfits = None, timeout: Optional[Seconds] = None,
+    ) -> List[TotalsGroup]:
+        """Counts and sums records on the nodes, exactly and at one point in time. Returns the groups, ordered by their values.
+
+        It selects the keys with a prefix, from start (inclusive) to end (exclusive), which are whole keys. Or it selects a range of an
+        index, with equal, start and end as in query. where has up to 16 filters: In, Between, Exists and Absent.
+
+        group_by has up to 4 fields, written as in create_index. Without it there is exactly one group, even if it is empty. of has up to 8
+        fields to total, whose default type is number. ":decimal" also fits a string such as "19.90".
+
+        If a record might match, but a field that the call uses does not fit its type, it raises a MisfitsError. With on_misfits="report"
+        it returns the result without such records, and issues a MisfitWarning.
+
+        The nodes compute for at most a minute. The client's timeout does not shorten that; only a timeout that is given here does. It
+        includes waiting for the build of an index.
+        """
+        total = _Total(self, prefix, start, end, index, equal, where, group_by, of, on_misfits)
+        groups = total.groups(total.limit(timeout))
+        total.misfits.warn()
+        return groups
 
 
 # ---------------------------------------------------------------------------------------------------------------------------- _retention.py
@@ -6845,6 +7381,7 @@ class Client(_IndexCalls):
         self._creations: Set[_Creation] = set()  # These calls of create_index are running.
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
         self._contention = _Contention()  # shared with the clients of with_prefix
+        self._index_names = _IndexNames()  # shared with them too
         self._prefix = b""
 
     def __enter__(self) -> Client:
@@ -6874,8 +7411,8 @@ class Client(_IndexCalls):
     def with_prefix(self, prefix: Data) -> Client:
         """Returns a client that is confined to the keys and locks with this prefix, and names them without it.
 
-        That holds for calls, listings, watches, transactions and errors. Its idempotency keys are its own too. It guards
-        against mistakes; only an access token for the prefix guards against the program itself. Both clients share their
+        That holds for calls, listings, watches, transactions and errors. Its idempotency keys and the names of its indexes are its own
+        too. It guards against mistakes; only an access token for the prefix guards against the program itself. Both clients share their
         connections, and close of either closes both.
 
         The prefix must not be empty, since that would confine nothing. If a prefix is optional, use this client when there is none.
@@ -7042,7 +7579,8 @@ class Client(_IndexCalls):
 
     def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
-        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
+        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", where: Sequence[Filter] = (), on_misfits: OnMisfits = None,
+        timeout: Optional[Seconds] = None,
     ) -> Iterator[Item]:
         """Yields the keys with a prefix in byte order, from start (inclusive) to end (exclusive), at most limit.
 
@@ -7053,16 +7591,23 @@ class Client(_IndexCalls):
         by 200 ms, or by up to 2 s between distant nodes.
 
         delimiter folds keys, as directories do with "/": all keys that contain it after the prefix, and are equal up to it, become one
-        item with folded set. It excludes snapshot.
+        item with folded set. It excludes snapshot and where.
+
+        where has filters, which select by the fields of JSON values. on_misfits is as in totals, but its default is "report".
         """
-        listing = _Listing(self, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter)
+        listing = _Listing(self, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter, where, on_misfits)
         while not listing.ended:
-            yield from listing.next_page(timeout)
+            items = listing.next_page(timeout)
+            listing.misfits.warn(listing.ended)
+            yield from items
 
     @_hooked("count", "prefix")
     def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
-        """Returns the number of keys with a prefix. It lists them without their values; timeout is for each page."""
-        return sum(1 for _ in self.list(prefix, keys_only=True, timeout=timeout))
+        """Returns the number of keys with a prefix. The nodes count them, as in totals.
+
+        If the nodes are too old for that, or need longer than timeout or a minute, it lists the keys. timeout is then for each page.
+        """
+        return _count(self, prefix, timeout)
 
     # Transactions
 
@@ -8562,25 +9107,29 @@ class AsyncClient:
 
     async def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
-        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
+        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", where: Sequence[Filter] = (), on_misfits: OnMisfits = None,
+        timeout: Optional[Seconds] = None,
     ) -> AsyncGenerator[Item, None]:
         """See Client.list, for async for."""
-        listing = _Listing(self._blocking, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter)
+        listing = _Listing(self._blocking, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter, where, on_misfits)
         while not listing.ended:
-            for item in await self._threads.request(listing.next_page, timeout):
+            items = await self._threads.request(listing.next_page, timeout)
+            listing.misfits.warn(listing.ended)
+            for item in items:
                 yield item
 
     async def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
         """See Client.count."""
         return await self._threads.request(lambda left: self._blocking.count(prefix, timeout=left), timeout)
 
-    # Indexes
+    # Indexes and totals
 
     async def create_index(
-        self, name: str, prefix: Data, fields: Sequence[str], *, all_keys: bool = False, timeout: Optional[Seconds] = None,
+        self, name: str, prefix: Data, fields: Sequence[str], *, optional: Sequence[str] = (), all_keys: bool = False,
+        timeout: Optional[Seconds] = None,
     ) -> IndexStatus:
         """See Client.create_index. Canceling the task ends the wait, but not the build."""
-        create = functools.partial(self._blocking.create_index, name, prefix, fields, all_keys=all_keys)
+        create = functools.partial(self._blocking.create_index, name, prefix, fields, optional=optional, all_keys=all_keys)
         return await self._threads.request(lambda left: create(timeout=None if timeout is None else left), timeout)
 
     async def drop_index(self, name: str, *, timeout: Optional[Seconds] = None) -> None:
@@ -8593,23 +9142,38 @@ class AsyncClient:
 
     async def query(
         self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
-        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
-        timeout: Optional[Seconds] = None,
+        misfits: bool = False, where: Sequence[Filter] = (), on_misfits: OnMisfits = None, reverse: bool = False,
+        limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> AsyncGenerator[Item, None]:
         """See Client.query, for async for."""
-        query = _Query(self._blocking, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
+        query = _Query(self._blocking, name, equal, start, end, misfits, where, on_misfits, reverse, limit, keys_only, cursor)
         while not query.ended:
-            for item in await self._threads.request(query.next_page, timeout):
+            items = await self._threads.request(query.next_page, timeout)
+            query.misfits.warn(query.ended)
+            for item in items:
                 yield item
 
     async def query_page(
         self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
-        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
-        timeout: Optional[Seconds] = None,
+        misfits: bool = False, where: Sequence[Filter] = (), on_misfits: OnMisfits = None, reverse: bool = False,
+        limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Tuple[List[Item], Optional[str]]:
         """See Client.query_page."""
-        query = _Query(self._blocking, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
-        return await self._threads.request(query.one_page, timeout)
+        query = _Query(self._blocking, name, equal, start, end, misfits, where, on_misfits, reverse, limit, keys_only, cursor)
+        page = await self._threads.request(query.one_page, timeout)
+        query.misfits.warn()
+        return page
+
+    async def totals(
+        self, prefix: Data = "", *, start: Bound = OMITTED, end: Bound = OMITTED, index: _Omissible[str] = OMITTED,
+        equal: Sequence[Operand] = (), where: Sequence[Filter] = (), group_by: Sequence[str] = (), of: Sequence[str] = (),
+        on_misfits: OnMisfits = None, timeout: Optional[Seconds] = None,
+    ) -> List[TotalsGroup]:
+        """See Client.totals."""
+        total = _Total(self._blocking, prefix, start, end, index, equal, where, group_by, of, on_misfits)
+        groups = await self._threads.request(total.groups, total.limit(timeout))
+        total.misfits.warn()
+        return groups
 
     # Transactions
 

@@ -4,7 +4,6 @@
 
 import contextlib
 import contextvars
-import copy
 import inspect
 import json
 import os
@@ -38,12 +37,6 @@ def members(kind):
     return dict(inspect.getmembers(ringkv.Client)) if kind == "Client" else vars(getattr(ringkv, kind))
 
 
-def without_prefix(kv):
-    whole = copy.copy(kv)
-    whole._prefix = b""
-    return whole
-
-
 # For each other method: what calls it.
 CALLS = {
     "Client.get": lambda kv: kv.get("k"),
@@ -66,11 +59,12 @@ CALLS = {
     "Client.put_ephemeral": lambda kv: kv.put_ephemeral("e", ""),
     "Client.list": lambda kv: list(kv.list()),
     "Client.count": lambda kv: kv.count(),
-    "Client.create_index": lambda kv: without_prefix(kv).create_index("hooked", "hooked/", ["/n"]),
-    "Client.indexes": lambda kv: without_prefix(kv).indexes(),
-    "Client.query": lambda kv: list(without_prefix(kv).query("hooked")),
-    "Client.query_page": lambda kv: without_prefix(kv).query_page("hooked"),
-    "Client.drop_index": lambda kv: without_prefix(kv).drop_index("hooked"),
+    "Client.totals": lambda kv: kv.totals(),
+    "Client.create_index": lambda kv: kv.create_index("hooked", "", ["/n"], all_keys=True),
+    "Client.indexes": lambda kv: kv.indexes(),
+    "Client.query": lambda kv: list(kv.query("hooked")),
+    "Client.query_page": lambda kv: kv.query_page("hooked"),
+    "Client.drop_index": lambda kv: kv.drop_index("hooked"),
     "Client.run_transaction": lambda kv: kv.run_transaction(lambda tx: tx.put("k", "2")),
     "Client.update": lambda kv: kv.update("k", lambda old: "2"),
     "Client.watch": lambda kv: kv.watch("k").close(),
@@ -133,7 +127,7 @@ class TestHook(HookTest):
                     call(receiver)
                     self.assertEqual([(c.error, c.attempts > 0) for c in self.calls], [(None, True)], self.calls)
 
-                kv = self.hooked.with_prefix(name + "/")
+                kv = self.hooked.with_prefix("indexes/" if "index" in name or "query" in name else name + "/")
                 kv.put_many({"k": "1", "doc": "{}", "{j}": "0"})
                 if name.startswith("Tx."):
                     kv.run_transaction(lambda tx: (tx.list("{b}"), check(tx)))

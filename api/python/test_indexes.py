@@ -5,6 +5,8 @@
 import asyncio
 import contextlib
 import enum
+import hashlib
+import itertools
 import json
 import threading
 import time
@@ -150,9 +152,25 @@ class TestQueries(IndexTest):
         for prefix in ("indexed/1", "other/"):
             with self.assertRaisesRegex(ringkv.InvalidRequestError, "beyond the client's prefix"):
                 self.kv.with_prefix(prefix).query_page("by-seller", equal=["nobody"])
-        for call in (self.orders.indexes, lambda: self.orders.drop_index("due"), lambda: self.orders.create_index("x", "", ["/n"])):
-            with self.assertRaisesRegex(ringkv.InvalidRequestError, "can only query"):
-                call()
+        self.orders.drop_index("due")
+        self.assertEqual((self.orders.indexes(), keys(self.orders.query("due", end=ELEVEN))), ([], "1"))
+
+    def test_loop_raises_each_price_once(self):
+        self.own.put_many({f"{n:03}": json.dumps({"price": 1000 + 10 * n}) for n in range(900)})
+        self.create("/price:number")
+        for item in self.own.query(self.name):
+            self.own.patch(item.key, {"price": item.json()["price"] * 11 // 10}, if_version=item.version, version_only=True)
+        self.assertEqual([item.json()["price"] for item in self.own.list()], [1100 + 11 * n for n in range(900)])
+
+    def test_loop_postpones_each_reminder_once(self):
+        self.own.put_many({f"{n:03}": json.dumps({"due": (ELEVEN + timedelta(minutes=n)).isoformat()}) for n in range(600)})
+        self.create("/due:time")
+        postponed = []
+        for item in itertools.islice(self.own.query(self.name), 601):
+            due = datetime.fromisoformat(item.json()["due"]) + timedelta(weeks=1)
+            self.own.patch(item.key, {"due": due}, if_version=item.version, version_only=True)
+            postponed.append(int(item.key))
+        self.assertEqual(postponed, list(range(600)))
 
     def test_binary_prefix_and_keys(self):
         prefix = self.at.encode() + b"\xff"
@@ -190,11 +208,8 @@ class TestQueries(IndexTest):
 class TestDefinitions(IndexTest):
     def test_create_list_and_drop(self):
         self.own.put_many({"1": '{"n":1}', "2": '{"n":"2"}'})
-        with self.assertLogs("ringkv") as logs:
-            created = self.create("/n:number", "/dc:time:text", "/dc:title", "/a:text")
-        self.assertEqual(len(logs.output), 1)
-        self.assertIn("'/dc:title' is a text field with a colon in its name", logs.output[0])
-        fields = ["/n:number", "/dc:time:text", "/dc:title", "/a"]
+        created = self.create("/n:number", "/dc:time:text", "/a:b/c:decimal", "/a:b/c:text")
+        fields = ["/n:number", "/dc:time:text", "/a:b/c:decimal", "/a:b/c"]
         self.assertEqual((created.prefix, created.fields, created.misfits, created.ready), (self.at, fields, 1, True))
         self.assertEqual(self.kv.create_index(created.name, created.prefix, created.fields).fields, fields)
         with self.assertRaises(ringkv.IndexExistsError):
@@ -220,9 +235,42 @@ class TestDefinitions(IndexTest):
             with self.subTest(fields), self.assertRaisesRegex(ringkv.InvalidRequestError, "field"):
                 self.create(*fields)
 
+    def test_field_that_no_record_has_must_be_optional(self):
+        self.own.put_many({str(n): '{"n":1}' for n in range(100)})
+        with self.assertRaisesRegex(ringkv.InvalidRequestError, r"optional=\['/paid:time'\]"):
+            self.create("/n:number", "/paid:time")
+        created = self.kv.create_index(self.name, self.at, ["/n:number", "/paid:time"], optional=["/paid"])
+        self.assertEqual(created.fields, ["/n:number", "/paid:time"])
 
-def page(*found, cursor=""):
-    return say(200, {"items": [{"key": key, "version": 1} for key in found], "next_cursor": cursor, "prefix": ""})
+
+class TestOwnIndexes(IndexTest):
+    def test_each_prefix_has_its_own_index(self):
+        first, second = self.own.with_prefix("1/"), self.own.with_prefix("2/")
+        for kv, key in ((first, "bill/a"), (second, "bill/b")):
+            self.addCleanup(kv.drop_index, "due")
+            kv.put(key, '{"due":"2027-01-01T11:00:00Z"}')
+            self.assertRaisesRegex(ringkv.InvalidRequestError, "create the index with this client", kv.query_page, "due")
+            created = kv.create_index("due", "bill/", ["/due:time"])
+            self.assertEqual((created.name, created.prefix, keys(kv.query("due", equal=[ELEVEN]))), ("due", "bill/", key))
+            self.assertEqual([(index.name, index.prefix) for index in kv.indexes()], [("due", "bill/")])
+            self.assertEqual(kv.totals(index="due", equal=[ELEVEN])[0].count, 1)
+        first.drop_index("due")
+        self.assertEqual((first.indexes(), self.own.indexes(), keys(second.query("due"))), ([], [], "bill/b"))
+
+    def test_own_index_hides_a_shared_one(self):
+        self.own.put_many({"1": '{"a":"x","b":"y"}', "2": '{"a":"y","b":"x"}'})
+        self.create("/a")
+        self.assertEqual(keys(self.own.query(self.name)), "1 2")
+        self.addCleanup(self.own.drop_index, self.name)
+        self.own.create_index(self.name, "", ["/b"], all_keys=True)
+        first, cursor = self.own.query_page(self.name, limit=1)
+        self.assertEqual((keys(first), keys(self.own.query(self.name, cursor=cursor))), ("2", "1"))
+        self.own.drop_index(self.name)
+        self.assertEqual(keys(self.own.query(self.name)), "1 2")
+
+
+def page(*found, cursor="", prefix=""):
+    return say(200, {"items": [{"key": key, "version": 1} for key in found], "next_cursor": cursor, "prefix": prefix})
 
 
 def listed(prefix="p/", **building):
@@ -288,7 +336,33 @@ class TestPreparedAnswers(unittest.TestCase):
             self.assertRaisesRegex(TypeError, "index name", call, kv, None)
             for name in ("", "..", "a/query", "a?b", "a b", "a\n", "7up", "ä", "a" * 65):
                 self.assertRaisesRegex(ringkv.InvalidRequestError, "index name", call, kv, name)
+        for field in ("/due:tiem", "/dc:title", "/due:"):
+            self.assertRaisesRegex(ringkv.InvalidRequestError, f"unknown type.*{field}:text", kv.create_index, "x", "p/", [field])
+        self.assertRaisesRegex(TypeError, "^optional is of type", kv.create_index, "x", "p/", ["/n"], optional="/n")
+        self.assertRaisesRegex(ringkv.InvalidRequestError, "optional has '/m'", kv.create_index, "x", "p/", ["/n"], optional=["/m"])
+        self.assertRaisesRegex(ringkv.InvalidRequestError, "1 to 51 letters", kv.with_prefix("p/").create_index, "a" * 52, "q/", ["/n"])
         self.assertEqual(self.node.requests, [])
+
+    def test_old_node_creates_an_index_without_optional(self):
+        kv = self.client(problem(400, "invalid_request", "aborted", where="/fields/0/optional"), CREATED, listed())
+        self.assertTrue(kv.create_index("x", "p/", ["/n"], optional=["/n"]).ready)
+        self.assertEqual([json.loads(request[3])["fields"][0].get("optional") for request in self.node.requests[:2]], [True, None])
+
+    def test_shared_index_needs_one_request(self):
+        absent, found = problem(404, "index_not_found", ""), page("p/1", prefix="p/")
+        kv = self.client(absent, found, found, absent, found)
+        for _ in range(4):
+            self.assertEqual(keys(kv.with_prefix("p/").query("x")), "1")
+        own = "x." + hashlib.sha256(b"p/").hexdigest()[:12]
+        self.assertEqual([request[1].split("/")[3] for request in self.node.requests], [own, "x", "x", "x", own, own])
+
+    def test_repeated_keys_do_not_count_towards_limits(self):
+        pages = page("1", "2", cursor="a"), page("1", cursor="b"), page("2", cursor="c"), page("3", cursor="d"), page("4")
+        with mock.patch.object(ringkv, "_MOST_QUERY_KEYS", 3):
+            self.assertEqual(keys(self.client(*pages).query("x", limit=3)), "1 2 3")
+            with self.assertRaisesRegex(ringkv.InvalidRequestError, "at most 3 keys.*use query_page, list or totals"):
+                list(self.client(*pages).query("x"))
+            self.assertEqual(keys(self.client(page("1", "2", "3", "4")).query("x", misfits=True)), "1 2 3 4")
 
     def test_short_and_empty_pages(self):
         kv = self.client(page(cursor="a"), page("1", cursor="b"), page(cursor="c"), page("2", "3", cursor="d"))
@@ -411,7 +485,7 @@ class TestAsync(test_async.LoopTest):
         kv = self.client("127.0.0.1:1")
         with mock.patch.object(ringkv.Client, "create_index") as blocking:
             await kv.create_index("x", "p/", ["/n"])
-        blocking.assert_called_once_with("x", "p/", ["/n"], all_keys=False, timeout=None)
+        blocking.assert_called_once_with("x", "p/", ["/n"], optional=(), all_keys=False, timeout=None)
 
     async def test_iterator_reads_no_page_ahead(self):
         node = Fake(self, page("1", cursor="a"))

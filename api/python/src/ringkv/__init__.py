@@ -22,15 +22,17 @@ acquired them. An inherited watch connects anew. The calls of a Client block: un
 from ._outcomes import Failure, Written
 from ._errors import (
     AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, IndexExistsError, IndexNotFoundError,
-    InvalidRequestError, KeyLostError, KeyReusedError, LockHeldError, LockLostError, NotAJournalError, NotJSONError, OutcomeUnknownError,
-    ProtectedError, RestoreIncompleteError, UnavailableError,
+    InvalidRequestError, KeyLostError, KeyReusedError, LockHeldError, LockLostError, MisfitWarning, MisfitsError, NotAJournalError,
+    NotJSONError, OutcomeUnknownError, ProtectedError, RestoreIncompleteError, UnavailableError,
 )
 from ._encoding import OMITTED
 from ._values import (
-    ConsumerGroup, DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult, TxnResult,
+    ConsumerGroup, DeleteJournalResult, Entry, Event, FieldTotal, GroupEntry, IndexStatus, Item, JournalProblem, Position, TotalsGroup,
+    TrimResult, TxnResult,
 )
 from ._journal_errors import JournalChangedError, TrimmedError
 from ._hook import Call
+from ._filters import Absent, Between, Exists, Filter, In
 from ._lock import Lock
 from ._watch import Watch
 from ._ephemeral import Ephemeral
@@ -46,10 +48,11 @@ from ._async_client import AsyncClient
 __version__ = "0.10.0"
 
 __all__ = [
-    "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch", "Call",
-    "Client", "ConditionFailedError", "ConflictError", "ConsumerGroup", "CursorTooOldError", "DeleteJournalResult", "Entry", "Ephemeral",
-    "Error", "Event", "Failure", "Follower", "GroupEntry", "IndexExistsError", "IndexNotFoundError", "IndexStatus", "InvalidRequestError",
-    "Item", "JournalChangedError", "JournalProblem", "KeyLostError", "KeyReusedError", "Lock", "LockHeldError", "LockLostError",
-    "NotAJournalError", "NotJSONError", "OMITTED", "OutcomeUnknownError", "Position", "ProtectedError", "RestoreIncompleteError",
-    "TrimResult", "TrimmedError", "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "Absent", "AccessDeniedError", "AsyncClient", "AsyncEphemeral", "AsyncFollower", "AsyncLock", "AsyncTx", "AsyncTxn", "AsyncWatch",
+    "Between", "Call", "Client", "ConditionFailedError", "ConflictError", "ConsumerGroup", "CursorTooOldError", "DeleteJournalResult",
+    "Entry", "Ephemeral", "Error", "Event", "Exists", "Failure", "FieldTotal", "Filter", "Follower", "GroupEntry", "In", "IndexExistsError",
+    "IndexNotFoundError", "IndexStatus", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem", "KeyLostError",
+    "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "MisfitWarning", "MisfitsError", "NotAJournalError", "NotJSONError",
+    "OMITTED", "OutcomeUnknownError", "Position", "ProtectedError", "RestoreIncompleteError", "TotalsGroup", "TrimResult", "TrimmedError",
+    "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
 ]

@@ -37,9 +37,10 @@ class _Answer:
         """The first bytes of the body, for an error. Some gateways repeat the token that they refuse."""
         return _redacted(self.body.decode("latin-1"))[:size].encode("latin-1")
 
-    def json(self) -> Any:
+    def json(self, **options: Any) -> Any:
+        """The decoded body. options are those of json.loads."""
         try:
-            return json.loads(self.body)
+            return json.loads(self.body, **options)
         except ValueError:
             raise _not_ours(self) from None
 

@@ -19,14 +19,19 @@ from ._async_txn import AsyncTx, AsyncTxn, _call_and_await, _transact
 from ._async_watch import AsyncFollower, AsyncWatch
 from ._client import Client
 from ._encoding import OMITTED, Data, Document, Seconds, T, _Omissible, _bytes, _key_list, _text
+from ._fields import Operand
+from ._filters import Filter, OnMisfits
 from ._follower import _EntryPages
 from ._functions import _require_function
 from ._group_worker import _Worker
 from ._hook import Call
 from ._listing import _Listing
 from ._outcomes import Written
-from ._query import Operand, _Query
-from ._values import ConsumerGroup, DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TrimResult
+from ._query import _Query
+from ._totals import Bound, _Total
+from ._values import (
+    ConsumerGroup, DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TotalsGroup, TrimResult,
+)
 
 
 class AsyncClient:
@@ -171,25 +176,29 @@ class AsyncClient:
 
     async def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
-        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
+        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", where: Sequence[Filter] = (), on_misfits: OnMisfits = None,
+        timeout: Optional[Seconds] = None,
     ) -> AsyncGenerator[Item, None]:
         """See Client.list, for async for."""
-        listing = _Listing(self._blocking, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter)
+        listing = _Listing(self._blocking, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter, where, on_misfits)
         while not listing.ended:
-            for item in await self._threads.request(listing.next_page, timeout):
+            items = await self._threads.request(listing.next_page, timeout)
+            listing.misfits.warn(listing.ended)
+            for item in items:
                 yield item
 
     async def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
         """See Client.count."""
         return await self._threads.request(lambda left: self._blocking.count(prefix, timeout=left), timeout)
 
-    # Indexes
+    # Indexes and totals
 
     async def create_index(
-        self, name: str, prefix: Data, fields: Sequence[str], *, all_keys: bool = False, timeout: Optional[Seconds] = None,
+        self, name: str, prefix: Data, fields: Sequence[str], *, optional: Sequence[str] = (), all_keys: bool = False,
+        timeout: Optional[Seconds] = None,
     ) -> IndexStatus:
         """See Client.create_index. Canceling the task ends the wait, but not the build."""
-        create = functools.partial(self._blocking.create_index, name, prefix, fields, all_keys=all_keys)
+        create = functools.partial(self._blocking.create_index, name, prefix, fields, optional=optional, all_keys=all_keys)
         return await self._threads.request(lambda left: create(timeout=None if timeout is None else left), timeout)
 
     async def drop_index(self, name: str, *, timeout: Optional[Seconds] = None) -> None:
@@ -202,23 +211,38 @@ class AsyncClient:
 
     async def query(
         self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
-        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
-        timeout: Optional[Seconds] = None,
+        misfits: bool = False, where: Sequence[Filter] = (), on_misfits: OnMisfits = None, reverse: bool = False,
+        limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> AsyncGenerator[Item, None]:
         """See Client.query, for async for."""
-        query = _Query(self._blocking, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
+        query = _Query(self._blocking, name, equal, start, end, misfits, where, on_misfits, reverse, limit, keys_only, cursor)
         while not query.ended:
-            for item in await self._threads.request(query.next_page, timeout):
+            items = await self._threads.request(query.next_page, timeout)
+            query.misfits.warn(query.ended)
+            for item in items:
                 yield item
 
     async def query_page(
         self, name: str, *, equal: Sequence[Operand] = (), start: _Omissible[Operand] = OMITTED, end: _Omissible[Operand] = OMITTED,
-        misfits: bool = False, reverse: bool = False, limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None,
-        timeout: Optional[Seconds] = None,
+        misfits: bool = False, where: Sequence[Filter] = (), on_misfits: OnMisfits = None, reverse: bool = False,
+        limit: Optional[int] = None, keys_only: bool = False, cursor: Optional[str] = None, timeout: Optional[Seconds] = None,
     ) -> Tuple[List[Item], Optional[str]]:
         """See Client.query_page."""
-        query = _Query(self._blocking, name, equal, start, end, misfits, reverse, limit, keys_only, cursor)
-        return await self._threads.request(query.one_page, timeout)
+        query = _Query(self._blocking, name, equal, start, end, misfits, where, on_misfits, reverse, limit, keys_only, cursor)
+        page = await self._threads.request(query.one_page, timeout)
+        query.misfits.warn()
+        return page
+
+    async def totals(
+        self, prefix: Data = "", *, start: Bound = OMITTED, end: Bound = OMITTED, index: _Omissible[str] = OMITTED,
+        equal: Sequence[Operand] = (), where: Sequence[Filter] = (), group_by: Sequence[str] = (), of: Sequence[str] = (),
+        on_misfits: OnMisfits = None, timeout: Optional[Seconds] = None,
+    ) -> List[TotalsGroup]:
+        """See Client.totals."""
+        total = _Total(self._blocking, prefix, start, end, index, equal, where, group_by, of, on_misfits)
+        groups = await self._threads.request(total.groups, total.limit(timeout))
+        total.misfits.warn()
+        return groups
 
     # Transactions
 

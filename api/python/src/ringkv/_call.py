@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import random
 import ssl
 import time
@@ -11,13 +12,14 @@ from typing import Any, Dict, List, Optional, Set, Type
 from ._answer import _Answer, _NotRingkv
 from ._connection import _Node
 from ._credentials import _principal
-from ._deadlines import _WRITE, _interruption, _reserve
+from ._deadlines import _interruption, _reserve
 from ._encoding import _from_json, _quoted, _short, _text
 from ._errors import (
     AccessDeniedError, ConditionFailedError, ConflictError, CursorTooOldError, Error, IndexExistsError, IndexNotFoundError,
     InvalidRequestError, KeyReusedError, LockHeldError, LockLostError, NotAJournalError, NotJSONError, OutcomeUnknownError, ProtectedError,
     RestoreIncompleteError, UnavailableError,
 )
+from ._misfits import _Misfits
 from ._outcomes import Failure
 from ._request import _GivenUp, _Request
 
@@ -65,6 +67,7 @@ class _Call:
         self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
         self._after = 0.0  # the node's Retry-After
         self._backoff = 0.025
+        self._node_is_late = math.inf  # from then on, the node has used up nearly all its time for the last attempt
         self._interruption = _interruption.get()
         self._reserve = _reserve(deadline - self.started) if request.timed else 0.0
 
@@ -93,8 +96,11 @@ class _Call:
 
     def node_millis(self) -> int:
         """How long the node may take for an attempt that begins now."""
-        left = min(self.deadline - time.monotonic(), _WRITE)
-        return max(int(1000 * (left - min(max(self._reserve, self.request.reserve), left / 2))), 0)
+        now = time.monotonic()
+        left = min(self.deadline - now, self.request.longest_attempt)
+        seconds = left - min(max(self._reserve, self.request.reserve), left / 2)
+        self._node_is_late = now + 0.9 * seconds
+        return max(int(1000 * seconds), 0)
 
     def may_use(self, token: str) -> bool:
         """Whether the next attempt may have this access token. Nodes recognize a retry only under the same principal."""
@@ -134,6 +140,9 @@ class _Call:
         error.node = node.address
         if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held", "index_exists"):
             raise error  # this holds for all attempts
+        error._outlasted = self.request.total and code == "unavailable" and time.monotonic() >= self._node_is_late
+        if error._outlasted:
+            raise error  # another attempt would compute the same, in no more time
         self._after, self.failure = answer.retry_after(), error
         server = answer.status >= 500 and code != "disk_full"
         unclear = server or answer.status == 408  # a proxy may send that after it has passed the request on
@@ -201,7 +210,7 @@ class _Call:
             detail = "this is the peer port of a node: use its --http address"
         if self._prefix:
             detail = self._without_prefix(detail, code, failed)
-        error = kind(f"{self.request.op}: {detail}")
+        error = self._misfits_error(problem) if code == "misfits" else kind(f"{self.request.op}: {detail}")
         error.code, error.replayed = code, answer.replayed
         error._where = problem.get("where", "")
         if isinstance(error, KeyReusedError):
@@ -215,6 +224,11 @@ class _Call:
                 for f in failed
             ]
         return error
+
+    def _misfits_error(self, problem: Dict[str, Any]) -> Error:
+        misfits = _Misfits(self.request.op, self._prefix)
+        misfits.add(problem)
+        return misfits.error()
 
     def _without_prefix(self, detail: str, code: str, failed: List[Dict[str, Any]]) -> str:
         """The text of a problem, with the keys as the client names them."""

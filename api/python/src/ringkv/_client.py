@@ -20,12 +20,14 @@ from ._encoding import (
 )
 from ._ephemeral import Ephemeral
 from ._errors import ConditionFailedError, Error, InvalidRequestError
+from ._filters import Filter, OnMisfits
 from ._follower import Follower, _EntryPages
 from ._functions import _refuse_coroutine, _require_plain
 from ._group import _list_groups
 from ._group_worker import _Worker
 from ._hook import Call, _background, _batched, _hooked, _is_generator
 from ._index_calls import _IndexCalls
+from ._index_names import _IndexNames
 from ._indexes import _Creation
 from ._journal import _Journal, _point_in_time
 from ._listing import _Listing
@@ -34,6 +36,7 @@ from ._outcomes import Written
 from ._request import _Request
 from ._retention import _Retention
 from ._sender import _Sender
+from ._totals import _count
 from ._tx import Tx, _run_transaction
 from ._txn import Txn, _conditional
 from ._values import ConsumerGroup, DeleteJournalResult, Entry, GroupEntry, Item, JournalProblem, Position, TrimResult
@@ -94,6 +97,7 @@ class Client(_IndexCalls):
         self._creations: Set[_Creation] = set()  # These calls of create_index are running.
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
         self._contention = _Contention()  # shared with the clients of with_prefix
+        self._index_names = _IndexNames()  # shared with them too
         self._prefix = b""
 
     def __enter__(self) -> Client:
@@ -123,8 +127,8 @@ class Client(_IndexCalls):
     def with_prefix(self, prefix: Data) -> Client:
         """Returns a client that is confined to the keys and locks with this prefix, and names them without it.
 
-        That holds for calls, listings, watches, transactions and errors. Its idempotency keys are its own too. It guards
-        against mistakes; only an access token for the prefix guards against the program itself. Both clients share their
+        That holds for calls, listings, watches, transactions and errors. Its idempotency keys and the names of its indexes are its own
+        too. It guards against mistakes; only an access token for the prefix guards against the program itself. Both clients share their
         connections, and close of either closes both.
 
         The prefix must not be empty, since that would confine nothing. If a prefix is optional, use this client when there is none.
@@ -291,7 +295,8 @@ class Client(_IndexCalls):
 
     def list(
         self, prefix: Data = "", *, start: Data = "", end: Data = "", limit: Optional[int] = None, keys_only: bool = False,
-        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", timeout: Optional[Seconds] = None,
+        reverse: bool = False, snapshot: bool = False, delimiter: Data = "", where: Sequence[Filter] = (), on_misfits: OnMisfits = None,
+        timeout: Optional[Seconds] = None,
     ) -> Iterator[Item]:
         """Yields the keys with a prefix in byte order, from start (inclusive) to end (exclusive), at most limit.
 
@@ -302,16 +307,23 @@ class Client(_IndexCalls):
         by 200 ms, or by up to 2 s between distant nodes.
 
         delimiter folds keys, as directories do with "/": all keys that contain it after the prefix, and are equal up to it, become one
-        item with folded set. It excludes snapshot.
+        item with folded set. It excludes snapshot and where.
+
+        where has filters, which select by the fields of JSON values. on_misfits is as in totals, but its default is "report".
         """
-        listing = _Listing(self, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter)
+        listing = _Listing(self, prefix, start, end, limit, keys_only, reverse, snapshot, delimiter, where, on_misfits)
         while not listing.ended:
-            yield from listing.next_page(timeout)
+            items = listing.next_page(timeout)
+            listing.misfits.warn(listing.ended)
+            yield from items
 
     @_hooked("count", "prefix")
     def count(self, prefix: Data = "", *, timeout: Optional[Seconds] = None) -> int:
-        """Returns the number of keys with a prefix. It lists them without their values; timeout is for each page."""
-        return sum(1 for _ in self.list(prefix, keys_only=True, timeout=timeout))
+        """Returns the number of keys with a prefix. The nodes count them, as in totals.
+
+        If the nodes are too old for that, or need longer than timeout or a minute, it lists the keys. timeout is then for each page.
+        """
+        return _count(self, prefix, timeout)
 
     # Transactions
 

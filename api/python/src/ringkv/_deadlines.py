@@ -10,6 +10,7 @@ from typing import Optional
 _CONNECT = 2.0  # seconds for a connection, and for an answer to a health check
 _SILENCE = 3.0  # after this, a read asks the next node, and a write checks that its node is alive
 _WRITE = 15.0  # a node answers a write within 10 s
+_TOTAL = 63.0  # a node computes a total for up to a minute, and _reserve keeps the rest for its answer
 _GLANCE = 0.2  # how often a wait for a lock, and consume, check whether they must stop
 _PARTING = 2.0  # the time limit of cleanup: deleting an ephemeral key, releasing a lock, or leaving a group
 

@@ -1,4 +1,4 @@
-"""The exceptions that the client raises."""
+"""The exceptions that the client raises, and its warning."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ class Error(Exception):
     _refusal = False  # a node has refused one attempt of _many, and another may succeed
     _reason = ""  # why a follower has stopped, without the advice to its caller
     _where = ""  # A node has refused this part of the request, such as "/cursor".
+    _outlasted = False  # A node has given a total all the time that it may take.
     _committed = False  # create_index sets it if only its wait has failed, so that the hook does not report the write as aborted.
 
 
@@ -92,6 +93,21 @@ class IndexExistsError(InvalidRequestError):
     """An index with this name has another prefix or other fields. A definition never changes, so create the index under another name."""
 
     code = "index_exists"
+
+
+class MisfitsError(Error):
+    """A record might match, but has a field that does not fit its type, so the result could be wrong. See on_misfits of Client.totals."""
+
+    code = "misfits"
+    count = 0  # of such records, up to 1,000
+    key = ""  # of one of them
+
+
+class MisfitWarning(UserWarning):
+    """A result lacks records that might match, because they have a field that does not fit its type."""
+
+    count = 0  # of such records so far, up to 1,000
+    key = ""  # of one of them
 
 
 class ProtectedError(InvalidRequestError):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import logging
 import math
 import re
 import threading
@@ -11,38 +10,16 @@ import time
 from typing import Any, Dict, List, Optional, Protocol, Sequence, Set
 
 from ._answer import _Answer
-from ._encoding import Data, Seconds, _bytes, _from_json, _json_field, _quoted, _seconds, _text, _utf8
+from ._encoding import Data, Seconds, _bytes, _from_json, _json_field, _quoted, _seconds, _text
 from ._errors import Error, IndexExistsError, IndexNotFoundError, InvalidRequestError, UnavailableError
+from ._fields import _parse_field, _require_list, _short_field
+from ._filters import _post_selection
+from ._index_names import _IndexNames, _own_name, _own_suffix
 from ._protocols import _Requester
 from ._request import _Request
 from ._values import IndexStatus
 
-_FIELD_TYPES = ("text", "number", "time", "boolean")
-
-
-def _index_target(name: str) -> str:
-    """Returns the path of an index. A valid name needs no escapes, and cannot lead to another route."""
-    if not isinstance(name, str):
-        raise TypeError(f"the index name is of type {type(name).__name__}: pass a str")
-    if not re.fullmatch("[A-Za-z][A-Za-z0-9_.-]{0,63}", name):
-        raise InvalidRequestError(f'index name {name!r:.80}: use 1 to 64 letters, digits, "-", "_" or ".", and begin with a letter')
-    return "/v1/indexes/" + name
-
-
-def _parse_field(short: str) -> Dict[str, str]:
-    """Parses a field such as "/created:time". The text after the last colon is the type only if it names one."""
-    if not isinstance(short, str):
-        raise TypeError(f'a field is of type {type(short).__name__}: pass a JSON Pointer with an optional type, such as "/due:time"')
-    short = _utf8(short, "field")
-    pointer, colon, kind = short.rpartition(":")
-    if colon and kind in _FIELD_TYPES:
-        return {"field": pointer, "type": kind}
-    return {"field": short, "type": "text"}
-
-
-def _short_field(field: Dict[str, str]) -> str:
-    """Is the inverse of _parse_field."""
-    return field["field"] if _parse_field(field["field"]) == field else f"{field['field']}:{field['type']}"
+_INDEXES = "/v1/indexes"
 
 
 def _send_to_indexes(client: _Requester, request: _Request, timeout: Optional[Seconds]) -> _Answer:
@@ -54,38 +31,34 @@ def _send_to_indexes(client: _Requester, request: _Request, timeout: Optional[Se
     return client._send(request, timeout)
 
 
-def _request_page(client: _Requester, name: str, body: str, timeout: Optional[Seconds]) -> Any:
-    """Sends the JSON text of a query, and returns its page."""
-    request = _Request(_quoted("query", name), "POST", _index_target(name) + "/query", body.encode(), {"Content-Type": "application/json"})
-    return _send_to_indexes(client, request, timeout).json()
-
-
-def _require_no_prefix(client: _Requester, op: str) -> None:
-    if client._prefix:
-        raise InvalidRequestError(f"{op}: a client with a prefix can only query indexes: use the client that with_prefix was called on")
+def _request_page(client: _Requester, op: str, stored: str, members: Dict[str, str], timeout: Optional[Seconds]) -> Any:
+    """Queries the index with this stored name, and returns its page. The members are JSON text. It listens as _send_to_indexes does."""
+    return _post_selection(client, _Request(op, "POST", f"{_INDEXES}/{stored}/query", timed=True, slow=True), members, timeout).json()
 
 
 def _drop_index(client: _Requester, name: str, timeout: Optional[Seconds]) -> None:
-    target = _index_target(name)
-    op = _quoted("drop_index", name)
-    _require_no_prefix(client, op)
-    _send_to_indexes(client, _Request(op, "DELETE", target, write=True), timeout)
+    target = f"{_INDEXES}/{_own_name(client._prefix, name)}"
+    _send_to_indexes(client, _Request(_quoted("drop_index", name), "DELETE", target, write=True), timeout)
 
 
 def _list_indexes(client: _Requester, op: str, timeout: Optional[Seconds]) -> List[IndexStatus]:
-    _require_no_prefix(client, op)
-    answer = _send_to_indexes(client, _Request(op, "GET", "/v1/indexes"), timeout)
-    return [_index_status(index) for index in answer.json()["indexes"]]
+    """Returns the indexes. A client with a prefix gets only its own."""
+    indexes = _send_to_indexes(client, _Request(op, "GET", _INDEXES), timeout).json()["indexes"]
+    own = (_index_status(client._prefix, index) for index in indexes if index["name"].endswith(_own_suffix(client._prefix)))
+    return sorted(own, key=lambda status: status.name)
 
 
-def _index_status(index: Dict[str, Any]) -> IndexStatus:
-    prefix = _text(_from_json(index, "prefix") or b"")
+def _index_status(own: bytes, index: Dict[str, Any]) -> IndexStatus:
+    """Returns an index as a client whose prefix is own names it."""
+    name = index["name"].removesuffix(_own_suffix(own))
+    prefix = _text((_from_json(index, "prefix") or b"").removeprefix(own))
     fields = [_short_field(field) for field in index["fields"]]
-    return IndexStatus(index["name"], prefix, fields, index.get("bytes", 0), index.get("building", {}), index.get("misfits", 0))
+    return IndexStatus(name, prefix, fields, index.get("bytes", 0), index.get("building", {}), index.get("misfits", 0))
 
 
 class _IndexClient(_Requester, Protocol):
     _creations: Set[_Creation]  # Closing the client ends the waits of these calls.
+    _index_names: _IndexNames
 
 
 class _Creation:
@@ -93,41 +66,52 @@ class _Creation:
 
     def __init__(self, client: _IndexClient, name: str, timeout: Optional[Seconds]) -> None:
         self._client, self._name = client, name
-        self._target = _index_target(name)
+        self._stored_name = _own_name(client._prefix, name)
         self._op = _quoted("create_index", name)
         self._deadline = math.inf if timeout is None else time.monotonic() + _seconds(timeout)
         self.closed = threading.Event()  # Client.close sets it.
 
-    def run(self, prefix: Data, fields: Sequence[str], all_keys: bool) -> IndexStatus:
-        _require_no_prefix(self._client, self._op)
+    def run(self, prefix: Data, fields: Sequence[str], optional: Sequence[str], all_keys: bool) -> IndexStatus:
         if not _bytes(prefix, "prefix") and not all_keys:
             raise InvalidRequestError(f'{self._op}: the prefix is empty: pass one such as "orders/", or all_keys=True to index every key')
         if prefix and all_keys:
             raise InvalidRequestError(f'{self._op}: all_keys=True covers every key: pass "" as the prefix, or leave all_keys out')
-        if not isinstance(fields, (list, tuple)):
-            raise TypeError(f'fields is of type {type(fields).__name__}: pass a list, such as ["/seller", "/created:time"]')
-        definition: Dict[str, Any] = {**_json_field("prefix", prefix, "prefix"), "fields": [_parse_field(field) for field in fields]}
-        for short in fields:
-            if ":" in short and _parse_field(short)["field"] == short:
-                warning = "%s: %r is a text field with a colon in its name. The types are %s. If you mean that name, add :text"
-                logging.getLogger("ringkv").warning(warning, self._op, short, ", ".join(_FIELD_TYPES))
+        _require_list(fields, "fields", '["/seller", "/created:time"]')
+        whole = self._client._prefix + _bytes(prefix, "prefix")
+        plain: Dict[str, Any] = {**_json_field("prefix", whole, "prefix"), "fields": [_parse_field(field) for field in fields]}
+        definition: Dict[str, Any] = {**plain, "fields": self._mark_optional(plain["fields"], optional)}
+        if not whole:
+            definition["all_keys"] = True
         self._client._creations.add(self)
         try:
-            return self._wait_until_ready(self._put_for_all_keys(definition) if all_keys else self._put(definition))
+            return self._wait_until_ready(self._create(definition, plain))
         finally:
+            self._client._index_names.created(self._stored_name)
             self._client._creations.discard(self)
 
-    def _put(self, definition: Dict[str, Any]) -> IndexStatus:
-        request = _Request(self._op, "PUT", self._target, json.dumps(definition).encode(), {"Content-Type": "application/json"}, write=True)
-        return _index_status(_send_to_indexes(self._client, request, self._left()).json())
+    def _mark_optional(self, fields: List[Dict[str, str]], optional: Sequence[str]) -> List[Dict[str, Any]]:
+        _require_list(optional, "optional", '["/paid"]')
+        pointers = {_parse_field(short)["field"] for short in optional}
+        if unknown := pointers - {field["field"] for field in fields}:
+            raise InvalidRequestError(f"{self._op}: optional has {min(unknown)!r:.80}, which is not in fields: name fields of the index")
+        return [{**field, "optional": True} if field["field"] in pointers else field for field in fields]
 
-    def _put_for_all_keys(self, definition: Dict[str, Any]) -> IndexStatus:
+    def _create(self, definition: Dict[str, Any], plain: Dict[str, Any]) -> IndexStatus:
+        """plain is the definition without all_keys and optional. A node of 0.9.0 refuses these members, and needs neither."""
         try:
-            return self._put({**definition, "all_keys": True})
+            return self._put(definition)
         except InvalidRequestError as e:
-            if e._where != "/all_keys":
+            for i, given in enumerate(plain["fields"]):
+                if e._where == f"/fields/{i}/field" and given["field"].startswith("/"):  # The node names only the member of the HTTP API.
+                    e.args = (f"{e}. In Python, optional=[{_short_field(given)!r}] declares it optional",)
+            if not re.fullmatch("/all_keys|/fields/[0-9]+/optional", e._where):
                 raise
-        return self._put(definition)  # A node of 0.9.0 does not know that member, and takes the empty prefix instead.
+        return self._put(plain)
+
+    def _put(self, definition: Dict[str, Any]) -> IndexStatus:
+        target, body = f"{_INDEXES}/{self._stored_name}", json.dumps(definition).encode()
+        request = _Request(self._op, "PUT", target, body, {"Content-Type": "application/json"}, write=True)
+        return _index_status(self._client._prefix, _send_to_indexes(self._client, request, self._left()).json())
 
     def _left(self) -> Optional[float]:
         """Returns the timeout of the next request. None stands for that of the client."""
@@ -169,7 +153,7 @@ class _Creation:
     def _check_not_dropped(self, timeout: Optional[float]) -> None:
         """A node that reaches no leader lists only the indexes that it knows. But it never answers a query with index_not_found."""
         try:
-            _request_page(self._client, self._name, '{"limit":1,"keys_only":true}', timeout)
+            _request_page(self._client, self._op, self._stored_name, {"limit": "1", "keys_only": "true"}, timeout)
         except IndexNotFoundError:
             raise IndexNotFoundError(f"{self._op}: the index was dropped meanwhile") from None
         except Error:

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import math
 import urllib.parse
-from typing import Any, Dict, Iterator, List, Optional
+from typing import Any, Dict, Iterator, List, Optional, Sequence
 
 from ._answer import _Answer
-from ._encoding import Data, Seconds, _bytes, _from_json, _quoted, _short
+from ._encoding import Data, Seconds, _bytes, _from_json, _json_field, _quoted, _short
 from ._errors import InvalidRequestError, UnavailableError
+from ._fields import _json_texts
+from ._filters import Filter, OnMisfits, _filter_members, _post_selection
 from ._hook import _hooked
+from ._misfits import _Misfits
 from ._protocols import _Requester
 from ._request import _Request
 from ._values import Item
@@ -31,35 +34,34 @@ class _Listing:
 
     def __init__(
         self, client: _Requester, prefix: Data, start: Data, end: Data, limit: Optional[int], keys_only: bool, reverse: bool,
-        snapshot: bool, delimiter: Data,
+        snapshot: bool, delimiter: Data, where: Sequence[Filter], on_misfits: OnMisfits,
     ) -> None:
         if limit is not None and limit < 0:
             raise InvalidRequestError(f"limit is {limit}: pass an int that is not negative, or None for no limit")
-        params = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}
+        keys = {"prefix": client._prefix + _bytes(prefix, "prefix"), "delimiter": _bytes(delimiter, "delimiter")}
         for name, bound in (("start", start), ("end", end)):
             if key := _bytes(bound, name):
-                params[name] = client._prefix + key
-        for name, is_set in (("keys_only", keys_only), ("reverse", reverse)):
-            if is_set:
-                params[name] = b"true"
-        self._params = {name: value for name, value in params.items() if value}
-        if snapshot:
-            self._params["consistency"] = b"snapshot"
+                keys[name] = client._prefix + key
+        params = {**keys, "keys_only": bool(keys_only), "reverse": bool(reverse), "consistency": "snapshot" if snapshot else ""}
+        self._params: Dict[str, Any] = {name: value for name, value in params.items() if value}  # Only keys are bytes.
+        self._filter = _filter_members(where, on_misfits)
         self._client, self._prefix, self._reverse, self._snapshot = client, prefix, reverse, snapshot
         self._op = _quoted("list", prefix)
         self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
+        self.misfits = _Misfits(self._op, client._prefix)
         self.ended = self._wanted <= 0
 
     def next_page(self, timeout: Optional[Seconds]) -> List[Item]:
         """Returns the next items. A page may be empty although the listing has not ended."""
-        self._params["limit"] = b"%d" % min(self._wanted, _LARGEST_PAGE if self._snapshot else _PAGE)
+        self._params["limit"] = int(min(self._wanted, _LARGEST_PAGE if self._snapshot else _PAGE))
         page = self._request_page(timeout)
+        self.misfits.add(page)
         items = list(self._items(page))
         if len(items) > self._wanted:
             del items[int(self._wanted) :]
         self._wanted -= len(items)
         cursor = page.get("next_cursor") or ""
-        self._params = {"cursor": cursor.encode()}
+        self._params = {"cursor": cursor}
         self.ended = self._wanted < 1 or not cursor
         return items
 
@@ -73,17 +75,28 @@ class _Listing:
     @_hooked("list", "self._prefix")
     def _request_page(self, timeout: Optional[Seconds]) -> Any:
         """Returns the JSON of a page. A snapshot must come from one request, because a second page would have another point in time."""
-        request = _Request(self._op, "GET", "/v1/kv?" + urllib.parse.urlencode(self._params), slow=self._snapshot)
-        page = self._client._send(request, timeout).json()
+        page = self._request(self._params, {}, timeout).json()
         if self._snapshot and page.get("next_cursor") and len(page["items"]) < self._wanted:
-            return {"items": self._stream_items(timeout)}
+            return self._stream(timeout)
         return page
 
-    def _stream_items(self, timeout: Optional[Seconds]) -> List[Any]:
-        """Returns all items of the listing, by one request."""
-        target = "/v1/kv?" + urllib.parse.urlencode({name: value for name, value in self._params.items() if name != "limit"})
-        answer = self._client._send(_Request(self._op, "GET", target, headers={"Accept": "application/x-ndjson"}, slow=True), timeout)
+    def _stream(self, timeout: Optional[Seconds]) -> Dict[str, Any]:
+        """Returns the whole listing as one page, by one request."""
+        params = {name: value for name, value in self._params.items() if name != "limit"}
+        answer = self._request(params, {"Accept": "application/x-ndjson"}, timeout)
         lines = [_Answer(answer.status, answer.headers, line).json() for line in answer.body.splitlines()]
-        if not lines or lines.pop() != {"end": True, "count": len(lines)}:
+        last = lines.pop() if lines else {}
+        if last.get("end") is not True or last.get("count") != len(lines):
             raise UnavailableError(f"{self._op}: the stream was cut")
-        return lines
+        return {**last, "items": lines}
+
+    def _request(self, params: Dict[str, Any], headers: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
+        """Only a listing with a filter uses POST, because nodes of 0.9.0 lack that route."""
+        if not self._filter:
+            query = urllib.parse.urlencode({name: "true" if value is True else value for name, value in params.items()})
+            return self._client._send(_Request(self._op, "GET", "/v1/kv?" + query, headers=headers, slow=self._snapshot), timeout)
+        members = dict(self._filter)
+        for name, value in params.items():
+            members.update(_json_texts(_json_field(name, value, name) if isinstance(value, bytes) else {name: value}))
+        request = _Request(self._op, "POST", "/v1/list", headers=headers, timed=not self._snapshot, slow=True)
+        return _post_selection(self._client, request, members, timeout)

@@ -13,7 +13,7 @@ from typing import Any, Callable, Dict, Optional
 
 from ._answer import _Answer
 from ._connection import _Connection, _Node, _shut_down
-from ._deadlines import _GLANCE, _SILENCE, _WRITE, _share
+from ._deadlines import _GLANCE, _SILENCE, _TOTAL, _WRITE, _share
 
 
 class _GivenUp(Exception):
@@ -41,8 +41,14 @@ class _Request:
     timed: bool = False  # each attempt tells the node how much time is left
     reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
     slow: bool = False  # a read that may take as long as a write
+    total: bool = False  # a slow read that may take a minute
     stop: Optional[threading.Event] = None  # of a wait for a lock: raises _GivenUp once it is set
     meanwhile: Optional[Callable[[_Node], None]] = None  # is called with the node that lets the request wait, again and again
+
+    @property
+    def longest_attempt(self) -> float:
+        """The time limit of one attempt of a write, or of a slow read."""
+        return _TOTAL if self.total else _WRITE
 
 
 class _Guarded(io.RawIOBase):
@@ -56,7 +62,8 @@ class _Guarded(io.RawIOBase):
         # A silence and a check leave half of the time for another node.
         parts = 4 if (request.write or request.timed) and request.repeat else 2
         self._silence = _share(deadline, parts, _SILENCE)
-        self._limit = min(deadline, time.monotonic() + (_WRITE if request.write or request.slow else self._silence) + request.wait)
+        longest = request.longest_attempt if request.write or request.slow else self._silence
+        self._limit = min(deadline, time.monotonic() + longest + request.wait)
 
     def sendall(self, data: bytes) -> None:
         rest = memoryview(data)

@@ -6,7 +6,8 @@ import json
 import re
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, ClassVar, Mapping, Optional, Sequence
+from decimal import Decimal
+from typing import Any, ClassVar, Mapping, Optional, Sequence, Tuple
 
 from ._encoding import Data, _MAX_INT, _bytes
 from ._errors import InvalidRequestError
@@ -227,3 +228,26 @@ class IndexStatus:
     def ready(self) -> bool:
         """Whether all running nodes have the index."""
         return not self.building
+
+
+@dataclass(frozen=True)
+class FieldTotal:
+    """The total of one field in one group. If count is 0, as for a misspelled field, the other attributes are None."""
+
+    count: int  # of the values that are not null
+    sum: Optional[Decimal]  # It is exact. Only the types number and decimal have one.
+    min: Any
+    max: Any
+
+
+@dataclass(frozen=True)
+class TotalsGroup:
+    """The records that have the same values in the fields of group_by.
+
+    A value in by, min or max is a str, a bool, a Decimal, or a datetime in UTC that is cut to microseconds. A time outside the years 1 to
+    9999 stays a str.
+    """
+
+    by: Tuple[Any, ...]  # one value for each field of group_by; None for the records that lack it
+    count: int
+    of: Tuple[FieldTotal, ...]  # one for each field of the argument of
