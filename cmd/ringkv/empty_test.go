@@ -29,6 +29,7 @@ import (
 const (
 	credentialFlags = " secret-file token-file ca "
 	clientFlags     = " node timeout "
+	filterFlags     = " where where-null on-misfits "
 	stepFlags       = " if if-lock if-count get touch delete put add list delete-range ttl keep-ttl " +
 		"else-get else-touch else-delete else-put else-add else-list else-delete-range " +
 		"if-field if-number add-field patch append append-json include stamp else-add-field else-patch else-append else-append-json "
@@ -63,7 +64,7 @@ var emptyFlags = map[string]struct {
 		refused: "prefix into database overwrite all-keys effects ignore-groups keep-ttl undo yes at key-file node" + credentialFlags,
 	},
 	"index":        {},
-	"index create": {args: "x --prefix=a/ --field=/n", refused: "prefix all-keys field json" + clientFlags + credentialFlags},
+	"index create": {args: "x --prefix=a/ --field=/n", refused: "prefix all-keys field optional json" + clientFlags + credentialFlags},
 	"index drop":   {args: "x", refused: clientFlags + credentialFlags},
 	"group":        {},
 	"group create": {args: "p/ --journals=j/", refused: "journals effects drop-effects from yes node" + credentialFlags},
@@ -127,7 +128,7 @@ var emptyFlags = map[string]struct {
 	// Commands that read.
 	"get": {args: "k", refused: "stale json prefix" + clientFlags + credentialFlags},
 	"list": {
-		refused: "limit reverse snapshot values json column prefix start end delimiter" + clientFlags + credentialFlags,
+		refused: "limit reverse snapshot values json column prefix start end delimiter" + filterFlags + clientFlags + credentialFlags,
 	},
 	"count":           {refused: "json prefix" + clientFlags + credentialFlags},
 	"du":              {refused: "limit json node prefix" + credentialFlags},
@@ -157,7 +158,11 @@ var emptyFlags = map[string]struct {
 	"index list":      {refused: "json" + clientFlags + credentialFlags},
 	"query": {
 		args: "x", value: "equal",
-		refused: "equal-null start end misfits limit reverse values json column" + clientFlags + credentialFlags,
+		refused: "equal-null start end misfits limit reverse values json column" + filterFlags + clientFlags + credentialFlags,
+	},
+	"totals": {
+		args: "--index=x", value: "equal",
+		refused: "prefix index equal-null start end group-by of csv json" + filterFlags + clientFlags + credentialFlags,
 	},
 
 	"serve": {

@@ -41,6 +41,7 @@ Exit codes:
        history: no row
   4    condition failed (--if-match, --if-absent, conditions and bounds of txn);
        a write of a protected key, or an append to a key that is no journal;
+       list, query and totals: the result lacks misfits that might match;
        import: a key has changed since the export; archive changes: a gap in the
        archive; tail: a trimmed or changed journal; journal: one that has
        stopped or was skipped; restore: a journal that has started again;

@@ -137,6 +137,7 @@ func (a *App) directClient(warns bool) (*client.Client, error) {
 		cfg.OnOutage = a.WarnOfOutage(a.Addrs())
 	}
 	cfg.Nodes, cfg.Direct, cfg.MaxAttempts = a.Addrs(), true, Attempts
+	cfg.OnMisfits = a.OnMisfits
 	cfg.SameCluster = !a.Endless // otherwise the second half of a command could go to another cluster in --node
 	return a.NewClient(cfg)
 }

@@ -22,7 +22,8 @@ const anything = "*"
 // mayBeEmpty has, by command, the flags and arguments for which an empty value is harmless. An argument has its name in the usage line.
 var mayBeEmpty = map[string]string{
 	// An empty text is a value like any other.
-	"query": "--equal",
+	"query":  "--equal",
+	"totals": "--equal",
 
 	// An empty setting turns off what a variable or the configuration file has set. Config.validate has the exceptions.
 	"serve": anything,
@@ -48,6 +49,8 @@ var emptyAdvice = map[string]string{
 	"--dir":             "the data would be deleted at the end. Name a directory, or leave the flag out",
 	"--at":              `an archive has many restore points. Give latest, or a time that "ringkv archive status" shows`,
 	"--column":          "give a JSON Pointer, such as /total",
+	"--where":           "the command would select more records. Give a condition, such as /state=paid, or leave the flag out",
+	"--index":           "the total would be of all keys. Name an index, or leave the flag out",
 	"--into":            "the keys would be written under their own names. Give another prefix, or leave the flag out",
 	"--workload":        "the workload put would run. Name a workload, or leave the flag out",
 	"--start":           "the range would have no lower bound. Give one, or leave the flag out",

@@ -8,7 +8,6 @@ import (
 	"iter"
 	"slices"
 	"strconv"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/api/client"
@@ -36,12 +35,9 @@ type csvReport struct {
 // printCSV prints a header and a row for each item. An error leaves whole rows. If it comes before the first row, not even the header is
 // printed, because a header alone is the report of no keys.
 func (a *app) printCSV(items iter.Seq2[client.Item, error], wanted *listingOutput, out io.Writer) error {
-	r := &csvReport{pointers: wanted.pointers, paths: wanted.paths, lineEnd: "\r\n", warn: a.Warn}
+	r := &csvReport{pointers: wanted.pointers, paths: wanted.paths, lineEnd: a.csvLineEnd(), warn: a.Warn}
 	r.found = make([]jsondoc.Found, len(r.paths))
 	r.seen = make([]bool, len(r.paths))
-	if output.IsTerminal(a.Stdout) {
-		r.lineEnd = "\n" // the guard of a terminal would show a carriage return as an escape
-	}
 	pending := r.header()
 	rows := 0
 	for item, err := range items {
@@ -63,6 +59,13 @@ func (a *app) printCSV(items iter.Seq2[client.Item, error], wanted *listingOutpu
 	}
 	r.warnOfEmptyColumns()
 	return nil
+}
+
+func (a *app) csvLineEnd() string {
+	if output.IsTerminal(a.Stdout) {
+		return "\n" // the guard of a terminal would show a carriage return as an escape
+	}
+	return "\r\n"
 }
 
 // incomplete adds to an error that some rows have been printed.
@@ -125,7 +128,7 @@ func (r *csvReport) keyText(key string) string {
 // appendField appends the cell for a valid JSON value, or for nil if the field is absent.
 func (r *csvReport) appendField(row []byte, key string, token []byte) []byte {
 	switch {
-	case token == nil || string(token) == "null":
+	case isNull(token):
 		return row
 	case token[0] == '"':
 		return output.AppendFieldCell(row, r.fieldText(key, token))
@@ -155,11 +158,9 @@ func (r *csvReport) warnOfEmptyColumns() {
 		if r.seen[i] {
 			continue
 		}
-		advice := "Check its spelling and letter case"
+		advice := spellingAdvice("--column", pointer)
 		if f, err := fieldindex.ParseField(pointer, ""); err == nil && f.Type != "" {
 			advice = "A column has no type: write --column " + plain(f.Pointer)
-		} else if strings.Contains(pointer, ",") {
-			advice = "Repeat --column for each field"
 		}
 		r.warn(fmt.Sprintf("no value has the field %s, so its column is empty. %s", plain(pointer), advice))
 	}

@@ -1,5 +1,5 @@
-// Package keycmd owns the commands that read and write keys: get, put, touch, delete, list, count, du, index, query, watch, tail, journal,
-// group, txn and lock.
+// Package keycmd owns the commands that read and write keys: get, put, touch, delete, list, count, totals, du, index, query, watch, tail,
+// journal, group, txn and lock.
 //
 // They reach a cluster only through package client.
 package keycmd
@@ -17,7 +17,7 @@ type app struct{ *cli.App }
 func AddCommands(root *cobra.Command, shared *cli.App) {
 	a := &app{shared}
 	cli.AddTo(root, cli.GroupKeys, a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(),
-		a.countCommand(), a.indexCommand(), a.queryCommand(), a.watchCommand(), a.tailCommand(), a.journalCommand(),
+		a.countCommand(), a.totalsCommand(), a.indexCommand(), a.queryCommand(), a.watchCommand(), a.tailCommand(), a.journalCommand(),
 		a.groupCommand(), a.txnCommand(), a.lockCommand())
 	cli.AddTo(root, cli.GroupLook, a.duCommand())
 }

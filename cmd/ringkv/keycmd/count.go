@@ -14,8 +14,11 @@ func (a *app) countCommand() *cobra.Command {
 	cmd := a.ClientCommand(&cobra.Command{
 		Use:   "count [PREFIX]",
 		Short: "Count keys",
-		Long: `Print the number of keys with a prefix, or of all keys. The count may omit keys
-that are written while the command runs.`,
+		Long: `Print the number of keys with a prefix, or of all keys. The nodes count them at
+one point in time. To count by fields, use "ringkv totals".
+
+Below feature level 18, or if the nodes need more than a minute, the command
+lists the keys instead. It may then omit keys that are written while it runs.`,
 		Example: cli.Examples("ringkv count", "ringkv count user/"),
 		Args:    cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -28,7 +31,7 @@ that are written while the command runs.`,
 			})
 		},
 	})
-	cmd.Flags().Lookup("timeout").Usage = cli.ListingTimeout
+	cmd.Flags().Lookup("timeout").Usage = "time limit; there is none unless this flag is given"
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	a.AcceptPrefix(cmd, true)
 	return cmd

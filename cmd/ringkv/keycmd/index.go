@@ -2,6 +2,7 @@ package keycmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +12,6 @@ import (
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
-	"github.com/ringkv/ringkv/internal/units"
 )
 
 func (a *app) indexCommand() *cobra.Command {
@@ -28,45 +28,7 @@ values. The cluster maintains it with every write. "ringkv query" reads it.`,
 	return cmd
 }
 
-func (a *app) indexListCommand() *cobra.Command {
-	cmd := a.ClientCommand(&cobra.Command{
-		Use:     "list",
-		Aliases: []string{"ls"},
-		Short:   "List the indexes with their progress",
-		Long: `List the indexes that the token may query. With the permission admin or monitor,
-list all.
-
-SIZE is that of one replica of the entries, before compression. MISFITS counts
-the records whose fields do not fit their types, up to 1000. STATE names the
-nodes that are still building the index.`,
-		Example: cli.Examples("ringkv index list", "ringkv index list --json"),
-		Args:    cli.UsageArgs(cobra.NoArgs),
-		RunE: a.Run(func(ctx context.Context, c *client.Client, _ []string) error {
-			all, err := c.Indexes(ctx)
-			if err != nil {
-				return err
-			}
-			return a.PrintResult(api.IndexList{Indexes: all}, "%s", cli.Table("NAME\tPREFIX\tFIELDS\tSIZE\tMISFITS\tSTATE\n", all, indexLine))
-		}),
-	})
-	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
-	return cmd
-}
-
-func indexLine(s *api.IndexStatus) string {
-	prefix := plain(s.Prefix)
-	if s.Prefix == "" {
-		prefix = "(all)"
-	}
-	fields := make([]string, len(s.Fields))
-	for i, f := range s.Fields {
-		fields[i] = plain(f.Field + ":" + f.Type)
-	}
-	size := units.FormatBytes(s.Bytes)
-	return strings.Join([]string{s.Name, prefix, strings.Join(fields, " "), size, cli.MisfitCount(s), cli.IndexState(s)}, "\t")
-}
-
-// describeIndex returns what an index orders. It names each type, because a mistyped one becomes a part of the name of a text field.
+// describeIndex returns what an index orders. It names each type, because a forgotten one means text.
 func describeIndex(x *api.Index) string {
 	records := "the keys below " + plain(x.Prefix)
 	if x.Prefix == "" {
@@ -86,6 +48,14 @@ func listedIndex(ctx context.Context, c *client.Client, name string) (x *api.Ind
 		x = &all[i]
 	}
 	return x, err
+}
+
+// predatesTotals reports whether the cluster is below feature level 18, or the node is of 0.9.0. It asks by a query of an index, which needs
+// no further permission.
+func predatesTotals(ctx context.Context, c *client.Client, index string) bool {
+	probe := client.QueryOptions{Misfits: true, OnMisfits: api.MisfitsReport, Limit: 1, KeysOnly: true, Timeout: cli.DefaultTimeout}
+	_, _, err := c.QueryPage(ctx, index, probe)
+	return errors.Is(err, api.ErrUpgradePending)
 }
 
 func (a *app) indexDropCommand() *cobra.Command {

@@ -27,19 +27,24 @@ after a colon:
 
   text     a string; the default
   number   a number, compared by its exact value
-  time     an RFC 3339 string with Z or an offset
+  decimal  a number, or a string that contains only one, such as "19.90"
+  time     a string such as 2027-01-01T00:00:00Z, with Z or an offset
   boolean  true or false
 
-A field that is absent or null sorts first. A value of another type counts as
-null too, and makes its record a misfit. The command warns of misfits.
+A field that is absent or null sorts first. A value of another type sorts last,
+and makes its record a misfit. The command warns of misfits.
+
+A field that none of at least 20 sampled records has is probably misspelled, so
+it is refused. If records get that field only later, name it with --optional.
 
 A definition never changes: create another index, and drop the old one.`
 
 // indexFlags are the flags of index create.
 type indexFlags struct {
-	prefix  string
-	allKeys bool
-	fields  []string
+	prefix   string
+	allKeys  bool
+	fields   []fieldindex.Field
+	optional []fieldindex.Field // their types do not matter
 }
 
 func (a *app) indexCreateCommand() *cobra.Command {
@@ -56,21 +61,24 @@ func (a *app) indexCreateCommand() *cobra.Command {
 			if err != nil {
 				return cli.UsageError(cmd, err)
 			}
+			if _, err := compileIndex(&x); err != nil {
+				return inTermsOfFlags(cmd, err)
+			}
 			a.noteLikelyMistakes(&f)
-			return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error { return a.createIndex(ctx, c, x) })
+			return a.WithGivenTimeout(cmd, func(ctx context.Context, c *client.Client) error {
+				return explainRefusal(cmd, &x, a.createIndex(ctx, c, x))
+			})
 		},
 	})
 	cmd.Flags().Lookup("timeout").Usage = "time limit; the wait has none unless this flag is given"
 	cmd.Flags().Var(singleFlag(&f.prefix, "PREFIX"), "prefix", "index the keys with this prefix")
 	cmd.Flags().BoolVar(&f.allKeys, "all-keys", false, "index every key, in place of --prefix")
-	cmd.Flags().Var(&stepFlag{form: "POINTER[:TYPE]", set: f.addField}, "field", "a field, such as /created:time; repeatable")
+	cmd.Flags().Var(fieldsFlag(&f.fields, fieldindex.Text), "field", "a field, such as /created:time; repeatable")
+	optional := fieldsFlag(&f.optional, "")
+	optional.form = "POINTER"
+	cmd.Flags().Var(optional, "optional", "accept that no record has this field yet; repeatable")
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print JSON")
 	return cmd
-}
-
-func (f *indexFlags) addField(short string) error {
-	f.fields = append(f.fields, short)
-	return nil
 }
 
 // index returns the definition that the flags give. Its errors name the flags.
@@ -84,17 +92,20 @@ func (f *indexFlags) index(name string) (api.Index, error) {
 		return api.Index{}, fmt.Errorf("give --field 1 to %d times, as in --field /seller --field /created:time", fieldindex.MaxFields)
 	}
 	x := api.Index{Name: name, Prefix: f.prefix, AllKeys: f.allKeys}
-	flags := map[string]string{"/prefix": "--prefix"}
-	for i, short := range f.fields {
-		field, err := fieldindex.ParseField(short, fieldindex.Text)
-		if err != nil {
-			return api.Index{}, err
-		}
-		x.Fields = append(x.Fields, api.IndexField{Field: field.Pointer, Type: string(field.Type)})
-		flags[fmt.Sprintf("/fields/%d/field", i)] = "--field"
+	for _, field := range f.fields {
+		optional := slices.ContainsFunc(f.optional, hasPointer(field.Pointer))
+		x.Fields = append(x.Fields, api.IndexField{Field: field.Pointer, Type: string(field.Type), Optional: optional})
 	}
-	_, err := compileIndex(&x)
-	return x, nameFlag(err, flags)
+	for _, field := range f.optional {
+		if !slices.ContainsFunc(f.fields, hasPointer(field.Pointer)) {
+			return api.Index{}, fmt.Errorf("--optional %s is no field of the index: give it with --field too", plain(field.Pointer))
+		}
+	}
+	return x, fieldindex.CheckName(name)
+}
+
+func hasPointer(pointer string) func(fieldindex.Field) bool {
+	return func(f fieldindex.Field) bool { return f.Pointer == pointer }
 }
 
 // compileIndex checks a definition as a node does.
@@ -106,20 +117,24 @@ func compileIndex(x *api.Index) (*fieldindex.Index, error) {
 	return fieldindex.New(1, d)
 }
 
-// nameFlag makes an error about a member of a request one about its flag. flags has them by the JSON Pointers of the members.
-func nameFlag(err error, flags map[string]string) error {
-	if e, ok := errors.AsType[*fieldindex.InputError](err); ok && flags[e.Where] != "" {
-		return &fieldindex.InputError{Where: flags[e.Where], Detail: e.Detail}
+// explainRefusal names the flags in an error of a create. The pointers are valid, so a node refuses one only if no sampled record has it.
+func explainRefusal(cmd *cobra.Command, x *api.Index, err error) error {
+	refusal, ok := errors.AsType[*api.InvalidError](err)
+	for i, f := range x.Fields {
+		if ok && refusal.Where == fmt.Sprintf("/fields/%d/field", i) {
+			const text = "%s is in none of the sampled records. %s. If records get this field only later, add --optional %[1]s"
+			return cli.UsageError(cmd, &api.InvalidError{Where: "--field", Detail: fmt.Sprintf(text, plain(f.Field), spellingAdvice("--field", f.Field))})
+		}
 	}
-	return err
+	return inTermsOfFlags(cmd, err)
 }
 
 // noteLikelyMistakes tells of flags that are valid, but would give an index in which no query finds anything.
 func (a *app) noteLikelyMistakes(f *indexFlags) {
 	a.NotePattern(f.prefix)
-	for _, short := range f.fields {
-		if strings.Contains(short, ",/") {
-			a.Warn(fmt.Sprintf("--field %s is one field with a comma in its name: each field needs its own --field", plain(short)))
+	for _, field := range f.fields {
+		if strings.Contains(field.Pointer, ",/") {
+			a.Warn(fmt.Sprintf("--field %s is one field with a comma in its name: each field needs its own --field", plain(field.Pointer)))
 		}
 	}
 }
@@ -167,16 +182,20 @@ func (a *app) warnOfMisfits(s *api.IndexStatus) {
 	if s.Misfits >= fieldindex.MaxMisfits {
 		records = "at least " + records
 	}
-	const warning = `in %s, a field does not fit its type, or the value is no JSON. Such fields count as null, so no range includes them. ` +
+	const warning = `in %s, a field does not fit its type, or the value is no JSON. No range includes such a field. ` +
 		`"ringkv query %s --misfits --values" lists these records`
 	a.Warn(fmt.Sprintf(warning, records, s.Name))
 }
 
-// sampledRecords is how many records warnOfTypos reads.
-const sampledRecords = 100
+const (
+	// sampledRecords is how many records warnOfTypos reads.
+	sampledRecords = 100
+	// checkedRecords is the number of records from which on nodes refuse a misspelled field, except below feature level 18.
+	checkedRecords = 20
+)
 
-// warnOfTypos tells of a prefix without keys, and of fields that the first records lack. The index is valid even so, and an error of the
-// listing is no reason to fail the command.
+// warnOfTypos tells of a prefix without keys, and of fields that the first records lack, unless the node has checked them. The index is
+// valid even so, and an error of the listing is no reason to fail the command.
 func (a *app) warnOfTypos(ctx context.Context, c *client.Client, x *api.Index) {
 	records, absent := 0, slices.Clone(x.Fields)
 	for item, err := range c.List(ctx, client.ListOptions{Prefix: x.Prefix, Limit: sampledRecords}) {
@@ -189,7 +208,7 @@ func (a *app) warnOfTypos(ctx context.Context, c *client.Client, x *api.Index) {
 		}
 		absent = slices.DeleteFunc(absent, func(f api.IndexField) bool {
 			_, err := jsondoc.Lookup(item.Value, []byte(f.Field))
-			return err == nil
+			return err == nil || f.Optional
 		})
 		if len(absent) == 0 {
 			return
@@ -197,6 +216,9 @@ func (a *app) warnOfTypos(ctx context.Context, c *client.Client, x *api.Index) {
 	}
 	if records == 0 {
 		a.Note("the index is empty, because no key begins with %q", x.Prefix)
+		return
+	}
+	if records >= checkedRecords && !predatesTotals(ctx, c, x.Name) {
 		return
 	}
 	for _, f := range absent {

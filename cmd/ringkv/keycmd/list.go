@@ -23,6 +23,7 @@ import (
 func (a *app) listCommand() *cobra.Command {
 	var (
 		opts   client.ListOptions
+		filter filterFlags
 		wanted listingOutput
 	)
 	cmd := a.ClientCommand(&cobra.Command{
@@ -41,9 +42,11 @@ The list includes all writes that were acknowledged before the command started,
 and possibly some later ones. It may show only a part of a transaction. With
 --snapshot, it shows all keys as of one point in time. A snapshot may delay
 writes to its keys by 200 ms, or by up to 2 s between distant nodes. For a slow
-reader, the snapshot is buffered in TMPDIR.`,
+reader, the snapshot is buffered in TMPDIR.
+
+` + filterHelp,
 		Example: cli.Examples("ringkv list", "ringkv list user/ --values --limit 10", "ringkv list log/ --reverse --limit 10",
-			"ringkv list user/ --delimiter /", "ringkv list --start b --end d --json",
+			"ringkv list user/ --delimiter /", "ringkv list --start b --end d --json", "ringkv list order/ --where /state=paid",
 			"ringkv list order/ --snapshot --column /seller --column /total > orders.csv"),
 		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -52,7 +55,10 @@ reader, the snapshot is buffered in TMPDIR.`,
 				return cli.UsageError(cmd, err)
 			}
 			opts.KeysOnly = a.printsOnlyKeys(&wanted)
-			return a.list(cmd, opts, &wanted)
+			return a.filtered(cmd, &filter, func(where []client.Filter) error {
+				opts.Where, opts.OnMisfits = where, filter.onMisfits
+				return a.list(cmd, opts, &wanted)
+			})
 		},
 	})
 	cmd.Flags().Lookup("timeout").Usage = cli.ListingTimeout
@@ -62,6 +68,7 @@ reader, the snapshot is buffered in TMPDIR.`,
 	cmd.Flags().IntVar(&opts.Limit, "limit", 0, "maximum number of keys; 0: no limit")
 	cmd.Flags().BoolVar(&opts.Reverse, "reverse", false, "list the last key first")
 	cmd.Flags().BoolVar(&opts.Snapshot, "snapshot", false, "list all keys as of one point in time")
+	filter.addTo(cmd, api.MisfitsReport)
 	a.outputFlags(cmd, &wanted)
 	a.AcceptPrefix(cmd, true)
 	return cmd
@@ -77,7 +84,12 @@ func checkList(o *client.ListOptions, wanted *listingOutput) error {
 	case wanted.isCSV() && o.Delimiter != "":
 		return errors.New("--column needs values, and the folders of --delimiter have none: leave one out")
 	}
-	if field, reason := command.MistakenBound([]byte(o.Prefix), []byte(o.Start), []byte(o.End)); field != "" {
+	return checkKeyRange(o.Prefix, o.Start, o.End)
+}
+
+// checkKeyRange validates --start and --end if they are keys.
+func checkKeyRange(prefix, start, end string) error {
+	if field, reason := command.MistakenBound([]byte(prefix), []byte(start), []byte(end)); field != "" {
 		return fmt.Errorf("--%s is invalid: %s", field, reason)
 	}
 	return nil
