@@ -4213,7 +4213,7 @@ class _Call:
         self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
         self._after = 0.0  # the node's Retry-After
         self._backoff = 0.025
-        self._node_is_late = math.inf  # from then on, the node has used up nearly all its time for the last attempt
+        self._node_is_late = math.inf  # from then on, the node may end a total for lack of time
         self._interruption = _interruption.get()
         self._reserve = _reserve(deadline - self.started) if request.timed else 0.0
 
@@ -4245,7 +4245,7 @@ class _Call:
         now = time.monotonic()
         left = min(self.deadline - now, self.request.longest_attempt)
         seconds = left - min(max(self._reserve, self.request.reserve), left / 2)
-        self._node_is_late = now + 0.9 * seconds
+        self._node_is_late = now + 0.75 * seconds  # it keeps up to a quarter for the answers of other nodes
         return max(int(1000 * seconds), 0)
 
     def may_use(self, token: str) -> bool:
