@@ -31,7 +31,7 @@ lists the keys instead. It may then omit keys that are written while it runs.`,
 			})
 		},
 	})
-	cmd.Flags().Lookup("timeout").Usage = "time limit; there is none unless this flag is given"
+	cmd.Flags().Lookup("timeout").Usage = "time limit; the count has none unless this flag is given"
 	cmd.Flags().BoolVar(&a.AsJSON, "json", false, "print the result as JSON")
 	a.AcceptPrefix(cmd, true)
 	return cmd

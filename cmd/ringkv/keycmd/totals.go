@@ -58,7 +58,8 @@ func (a *app) totalsCommand() *cobra.Command {
 			return a.filtered(cmd, &f.filter, func(where []client.Filter) error { return a.totals(cmd, prefix, where, &f) })
 		},
 	})
-	cmd.Flags().Lookup("timeout").Usage = "time limit; a minute without this flag, and at most"
+	timeout := cmd.Flags().Lookup("timeout")
+	timeout.Usage, timeout.DefValue = "time limit, up to a minute", api.MaxTimeout.String()
 	cmd.Flags().Var(singleFlag(&f.index, "NAME"), "index", "select records of this index, in place of PREFIX")
 	f.selection.addTo(cmd)
 	cmd.Flags().Lookup("start").Usage = "the first key, or the lower bound of a field of --index"
