@@ -25,4 +25,12 @@ func (n *Node) Total(ctx context.Context, req totaling.Request) (*totals.Table, 
 }
 
 // noteMisfits tells health that a request has met misfits that might match, if it has. x is nil unless the request used an index.
-func (n *Node) noteMisfits(x *fieldindex.Index, m fieldindex.Misfits) {}
+func (n *Node) noteMisfits(x *fieldindex.Index, m fieldindex.Misfits) {
+	switch {
+	case m.Count == 0:
+	case x == nil:
+		n.traffic.MetMisfits("")
+	default:
+		n.traffic.MetMisfits(x.Name)
+	}
+}

@@ -39,7 +39,7 @@ var notFollowed = map[string]string{
 	"refused_writes":      "The first step is to look at the other problems.",
 	"refused_connections": "The first step is to check a client program.",
 	"redis_hangups":       "The first step is to check the data of a client program.",
-	"misfits_met":         "The steps correct the data of a client program. TestMisfitsThatARequestMeetsWarn in the package cluster does so.",
+	"misfits_met":         "The steps correct the data of a client program. TestMisfitsThatARequestMeetsWarn in the package server does so.",
 	"busy_client":         "The first step is to look at the client's work.",
 	"too_many_groups":     "The first step is to look for abandoned groups. The next one is the last of group_behind.",
 	"unequal_replicas":    "The first step is to wait.",
