@@ -78,6 +78,11 @@
 //
 // CreateIndex makes the cluster order the keys below a prefix by fields of their JSON values. Query and QueryPage read them in that order.
 //
+// # Totals and filters
+//
+// Totals counts and sums records on the nodes, exactly and at one point in time. A Filter selects the records of a total, a listing or a
+// query by their fields. Config.OnMisfits learns of records that a result lacks because a field does not fit its type.
+//
 // # Errors
 //
 // Every failed call returns an *Error. It wraps the sentinels of package api, the most common of which are also declared

@@ -170,3 +170,33 @@ func ExampleClient_Update() {
 	// Ada
 	// Grace
 }
+
+// This example settles the delivered shipments by carrier. The prices are strings, which the type decimal sums exactly.
+func ExampleClient_Totals() {
+	cluster := clienttest.New(3)
+	defer cluster.Close()
+	c, _ := client.New(client.Config{Nodes: cluster.Addrs()})
+	defer func() { _ = c.Close() }()
+	ctx := context.Background()
+	_, _ = c.Put(ctx, "ship/1", []byte(`{"carrier":"dhl","state":"delivered","price":"120.00"}`))
+	_, _ = c.Put(ctx, "ship/2", []byte(`{"carrier":"dhl","state":"delivered","price":"-19.90"}`))
+	_, _ = c.Put(ctx, "ship/3", []byte(`{"carrier":"ups","state":"delivered","price":"35.50"}`))
+	_, _ = c.Put(ctx, "ship/4", []byte(`{"carrier":"ups","state":"lost","price":"99.00"}`))
+
+	totals, err := c.Totals(ctx, client.TotalsOptions{
+		Prefix:  "ship/",
+		Where:   []client.Filter{client.In("/state", "delivered")},
+		GroupBy: []string{"/carrier"},
+		Of:      []string{"/price:decimal"},
+	})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for _, g := range totals.Groups {
+		fmt.Println(g.By[0], g.Count, g.Of[0].Sum)
+	}
+	// Output:
+	// dhl 2 100.1
+	// ups 1 35.5
+}

@@ -202,3 +202,38 @@ func TestBadNamesOfIndexesAreNotSent(t *testing.T) {
 		}
 	})
 }
+
+func TestCreateIndexRefusesMisspellings(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := nodeAndClient(t, client.Config{})
+		mustImport(t, c, "bill/", 20, func(int) string { return `{"due":"2027-01-01T00:00:00Z"}` })
+		index := func(f api.IndexField) api.Index {
+			return api.Index{Name: "x", Prefix: "bill/", Fields: []api.IndexField{f}}
+		}
+		if err := c.CreateIndex(t.Context(), index(api.IndexField{Field: "/due", Type: "tiem"})); !isInvalid(err, `/fields/0/type is "tiem"`) {
+			t.Errorf("a misspelled type: %v", err)
+		}
+		if err := c.CreateIndex(t.Context(), index(api.IndexField{Field: "/deu"})); !isInvalid(err, "/fields/0/field") {
+			t.Errorf("a misspelled field: %v", err)
+		}
+		mustCreateIndex(t, c, index(api.IndexField{Field: "/paid", Optional: true}))
+	})
+}
+
+func TestCreateIndexLeavesOutWhatAnOldNodeRefuses(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		node, c := nodeAndClient(t, client.Config{})
+		node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if !strings.Contains(string(peekBody(r)), `"optional"`) {
+				return false
+			}
+			clienttest.WriteProblem(w, r, &api.InvalidError{Where: "/fields/1/optional", Detail: "is unknown"})
+			return true
+		})
+		x := api.Index{Name: "x", Prefix: "a/", Fields: []api.IndexField{{Field: "/a"}, {Field: "/b", Optional: true}}}
+		mustCreateIndex(t, c, x)
+		if !x.Fields[1].Optional {
+			t.Error("the caller's fields were changed")
+		}
+	})
+}

@@ -176,6 +176,12 @@ func TestNoMethodEscapesThePrefix(t *testing.T) {
 				if r.Method == http.MethodPost && target == "/v1/indexes/none/query" { // the client checks the prefix in the page
 					return false
 				}
+				if strings.Contains(target, suffixOfApp) || r.Method == http.MethodGet && target == api.PathIndexes { // it keeps only its own
+					return false
+				}
+				if target == api.PathTotals && bytes.Contains(body, []byte(`"prefix":"app/`)) {
+					return false
+				}
 				if r.Method == http.MethodGet && target == api.PathGroups { // a group beyond the prefix may consume the client's journals
 					return false
 				}

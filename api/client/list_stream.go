@@ -18,28 +18,30 @@ func (c *Client) listStream(ctx context.Context, opts *ListOptions, misfits *api
 	defer o.end(&err)
 	w := &itemWriter{opts: opts, yield: yield, left: opts.Limit, observer: o}
 	e := &export{c: c, op: "list", list: opts.within(c.space), w: w}
-	switch err := e.run(ctx); {
-	case err == nil:
-		*misfits = c.space.misfits(e.misfits)
+	e.list.OnMisfits = "" // a node could fail a stream only by cutting it, without a reason
+	err = e.run(ctx)
+	found := c.space.misfits(e.misfits)
+	if errors.Is(err, errEnough) {
+		found, err = c.misfitsUpTo(ctx, opts, w.last)
+	}
+	switch {
+	case err != nil && w.refused: // the loop takes no error, so the misfits of the first page must do
 		return nil
-	case !errors.Is(err, errEnough):
+	case err != nil:
 		return err
-	case len(opts.Where) == 0:
-		return nil
+	case found.Count > 0 && opts.OnMisfits == api.MisfitsFail && !w.refused:
+		return &Error{Op: "list", Err: &api.MisfitsError{Misfits: found}}
 	}
-	passed, err := c.misfitsUpTo(ctx, opts, w.last)
-	if err == nil {
-		*misfits = passed
-	}
-	if w.refused { // the loop takes no error, so the misfits of the first page must do
-		return nil
-	}
-	return err
+	*misfits = found
+	return nil
 }
 
 // misfitsUpTo returns the misfits that a listing has passed on its way to the key last. A stream names them only at its end. So a total
 // counts them for one that is left early, at a later point in time.
 func (c *Client) misfitsUpTo(ctx context.Context, opts *ListOptions, last string) (api.Misfits, error) {
+	if len(opts.Where) == 0 {
+		return api.Misfits{}, nil
+	}
 	passed := TotalsOptions{Prefix: opts.Prefix, Start: opts.Start, End: last, Where: opts.Where, OnMisfits: api.MisfitsReport}
 	if opts.Reverse {
 		passed.Start, passed.End = last, opts.End

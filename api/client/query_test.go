@@ -320,3 +320,35 @@ func TestQueryOfAnIndexThatIsDroppedMeanwhile(t *testing.T) {
 		}
 	})
 }
+
+func TestTimeNeedsAFieldOfThatType(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := nodeWithOrders(t, client.Config{})
+		mustCreateIndex(t, c, api.Index{Name: "both", Prefix: "orders/", Fields: []api.IndexField{{Field: "/seller"}, {Field: "/due", Type: "time"}}})
+		ten := time.Date(2027, 1, 1, 11, 0, 0, 0, time.FixedZone("", 3600))
+		for _, tc := range []struct {
+			opts          client.QueryOptions
+			want, refusal string
+		}{
+			{opts: client.QueryOptions{Equal: []any{"b", ten}}, want: "1"},
+			{opts: client.QueryOptions{Equal: []any{"b"}, Start: &ten, End: ten.Add(1)}, want: "1"},
+			{opts: client.QueryOptions{Equal: []any{"b"}, Start: ten.Add(1)}},
+			{opts: client.QueryOptions{Equal: []any{ten}}, refusal: "Equal[0] is a time.Time, so field 1 "},
+			{opts: client.QueryOptions{Start: ten}, refusal: "Start is a time.Time, so field 1 "},
+			{opts: client.QueryOptions{End: &ten}, refusal: "End is a time.Time, so field 1 "},
+			{opts: client.QueryOptions{Equal: []any{"b"}, Start: ten.Add(1), End: ten}, refusal: "/start is invalid"},
+		} {
+			got, err := keysOfQuery(c.Query(t.Context(), "both", tc.opts))
+			_, totalsErr := c.Totals(t.Context(), client.TotalsOptions{Index: "both", Equal: tc.opts.Equal, Start: tc.opts.Start, End: tc.opts.End})
+			for _, err := range []error{err, totalsErr} {
+				if got != tc.want || tc.refusal == "" && err != nil || tc.refusal != "" && !isInvalid(err, tc.refusal) {
+					t.Errorf("%+v: %q, %v", tc.opts, got, err)
+				}
+			}
+		}
+	})
+}
+
+func isInvalid(err error, text string) bool {
+	return errors.Is(err, client.ErrInvalid) && strings.Contains(err.Error(), text)
+}
