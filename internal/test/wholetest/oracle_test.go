@@ -215,8 +215,8 @@ func (o *oracle) ask(at *observed) (denied bool) {
 		return false
 	}
 	o.line("oracle: %s says %s: %s", at.name, h.State, h.Summary)
-	// The warning about a vacuum outlasts its cause, so it must not stand in for a problem about a fault.
-	healthy := !slices.ContainsFunc(h.Problems, func(p api.HealthProblem) bool { return p.Code != "vacuum_failed" })
+	// The warnings about a vacuum and about misfits outlast their causes, so they must not stand in for a problem about a fault.
+	healthy := !slices.ContainsFunc(h.Problems, func(p api.HealthProblem) bool { return p.Code != "vacuum_failed" && p.Code != "misfits_met" })
 	if healthy {
 		o.add(countHealthy, 1)
 	} else {
