@@ -75,7 +75,7 @@ var exactImports = map[string][]string{
 		"internal/codec", "internal/feature", "internal/jsondoc", "internal/keyformat", "internal/fieldindex", "ring", "storage/engine",
 		"storage/command", "storage/layout", "storage/locktable", "storage/change", "storage/indexing", "storage/lease",
 	},
-	"storage/indexing":              {"internal/codec", "internal/fieldindex", "ring", "storage/engine", "storage/layout"},
+	"storage/indexing":              {"internal/codec", "internal/feature", "internal/fieldindex", "ring", "storage/engine", "storage/layout"},
 	"internal/fieldindex":           {"internal/codec", "internal/jsondoc", "internal/keyformat"},
 	"internal/totals":               {"internal/codec", "internal/jsondoc", "internal/fieldindex"},
 	"cluster/replication/replica":   {"ring", "storage/raftlog"},
