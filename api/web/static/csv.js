@@ -10,14 +10,15 @@ const quote = text => /^$|^\0* |[,";\t\r\n]/.test(text) ? `"${text.replaceAll('"
 // textCell puts an apostrophe wherever a spreadsheet could begin a formula.
 export const textCell = text => quote(text.replace(BREAK_BEFORE_FORMULA, "$&'").replace(OPENS_FORMULA, "'"));
 
-// jsonCell converts JSON text. A number gets no apostrophe, even if it is stored as a string.
-export function jsonCell(json = 'null') {
+// jsonCell converts JSON text. A number gets no apostrophe, even if it is stored as a string. But a string that begins a row does: a
+// spreadsheet that does not split at commas would take its minus and the rest of the row for a formula.
+export function jsonCell(json = 'null', beginsRow = false) {
   if (json === 'null') return '';
   if (json[0] === '{' || json[0] === '[') return textCell(json);
   if (json[0] !== '"') return json;
   const text = JSON.parse(json);
   if (!text.isWellFormed()) return textCell(json); // UTF-8 cannot express half of a surrogate pair
-  return NEGATIVE_NUMBER.test(text) ? quote(text) : textCell(text);
+  return !beginsRow && NEGATIVE_NUMBER.test(text) ? quote(text) : textCell(text);
 }
 
 export const line = cells => `${cells.join(',')}\r\n`;

@@ -80,9 +80,15 @@ const emptyFields = memo((columns, rows) => {
   return columns.filter((c, i) => (!c.member || c.member === 'min') && isAll(i, 'null')).map(c => c.field);
 });
 
+// linesOf returns the CSV. If a row could begin with a negative number and continue with text, the count goes first: see jsonCell.
+function linesOf({ groupBy, of }, columns, rows) {
+  const countFirst = groupBy.length > 0 && isNumeric(groupBy[0]) && [...groupBy, ...of].some(f => f.type === 'text');
+  const ordered = cells => countFirst ? [cells[groupBy.length], ...cells.toSpliced(groupBy.length, 1)] : cells;
+  return [line(ordered(columns).map(c => textCell(c.name))), ...rows.map(row => line(ordered(row).map((json, i) => jsonCell(json, !i))))];
+}
+
 function tools({ asked, columns }, bars) {
-  const download = () => save(`${asked.name}-totals.csv`,
-    [line(columns.map(c => textCell(c.name))), ...bars.map(b => line(b.row.map(json => jsonCell(json))))]);
+  const download = () => save(`${asked.name}-totals.csv`, linesOf(asked, columns, bars.map(b => b.row)));
   const measures = columns.map((c, i) => ['count', 'sum'].includes(c.member) && h('option', { value: String(i) }, c.title));
   return h('div', { key: 'tools', class: 'row' }, h('button', { class: 'btn', onclick: download }, 'Download CSV'),
     asked.groupBy.length > 0 && [h('span', { class: 'grow' }),
