@@ -36,10 +36,16 @@ func testDashboardQuery(t *testing.T) {
 		"large":   (*queryPage).largeValues,
 		"editing": (*queryPage).editing,
 		"tokens":  (*queryPage).tokens,
+		"filters": (*queryPage).filters,
+		"csv":     (*queryPage).csv,
+		"export":  (*queryPage).exportOfPages,
+		"tagged":  (*queryPage).totalsWithMarkup,
+		"minus":   (*queryPage).negativeGroups,
+		"sums":    (*queryPage).sums,
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, token := fleet.Credentials()
-			use(&queryPage{t: t, c: c, browser: b, node: f.Nodes[0], token: token, name: name})
+			use(&queryPage{t: t, fleet: f, c: c, browser: b, node: f.Nodes[0], token: token, name: name})
 		})
 	}
 }
@@ -48,6 +54,7 @@ func testDashboardQuery(t *testing.T) {
 type queryPage struct {
 	*browser.Tab
 	t       *testing.T
+	fleet   *fleet.Fleet
 	c       *client.Client
 	browser *browser.Browser
 	node    *fleet.Node
@@ -73,11 +80,16 @@ func (p *queryPage) open() {
 	p.Click(p.name)
 }
 
-// run sets controls, and runs the query. Its arguments are pairs of a label and a value.
-func (p *queryPage) run(pairs ...string) {
+// set sets controls. Its arguments are pairs of a label and a value.
+func (p *queryPage) set(pairs ...string) {
 	for i := 0; i < len(pairs); i += 2 {
 		setField(p.Tab, fmt.Sprintf("[aria-label=%q]", pairs[i]), pairs[i+1])
 	}
+}
+
+// run sets controls, and runs the query.
+func (p *queryPage) run(pairs ...string) {
+	p.set(pairs...)
 	p.Click("Run the query")
 }
 
@@ -89,30 +101,33 @@ func (p *queryPage) shows(rows ...string) {
 	p.Until(fmt.Sprintf("the rows %q", rows), fmt.Sprintf(same, len(p.name)+1, strings.Join(rows, "\n")))
 }
 
+const imageMarkup = `<img src=x onerror=window.pwned=1>`
+
+func (p *queryPage) staysText() {
+	p.t.Helper()
+	if browser.Eval[bool](p.Tab, `"pwned" in window || !!document.querySelector("main :is(img, script, u), form b, .foot b")`) {
+		p.t.Errorf("the page took text for HTML: %s", p.Text())
+	}
+}
+
 // The key, the value, the field's name and the error that repeats it are all HTML.
 func (p *queryPage) markup() {
-	const markup = `<img src=x onerror=window.pwned=1>`
+	const markup = imageMarkup
 	const text, number = "/" + markup, "/<b>n"
-	staysText := func() {
-		p.t.Helper()
-		if browser.Eval[bool](p.Tab, `"pwned" in window || !!document.querySelector("main img, form b, .foot b")`) {
-			p.t.Errorf("the page took text for HTML: %s", p.Text())
-		}
-	}
 	records := map[string]string{markup: fmt.Sprintf(`{%q:%[1]q,"<b>n":1}`, markup), "plain": markup}
 	p.create(records, api.IndexField{Field: text}, api.IndexField{Field: number, Type: "number"})
 	p.open()
-	p.shows("plain|"+markup, markup+"|"+markup+"|1")
-	staysText()
+	p.shows(markup+"|"+markup+"|1", "plain|"+markup) // a misfit sorts last
+	p.staysText()
 	p.run(text+" value", markup)
 	p.shows(markup + "|" + markup + "|1")
 	p.Click("markup/" + markup)
 	p.UntilText(fmt.Sprintf(`%q: %[1]q,`, markup))
-	staysText()
+	p.staysText()
 	p.run(number+" value", `1],"reverse":[`+markup)
 	p.UntilText("The value does not fit the field /<b>n, whose type is number")
 	p.Until("a mark on the field", fmt.Sprintf(`document.querySelector("[aria-invalid]")?.ariaLabel === %q`, number+" value"))
-	staysText()
+	p.staysText()
 }
 
 // As JavaScript numbers, the three long ones are equal.
