@@ -146,7 +146,7 @@ func TestErrorsOfNodesNameFlags(t *testing.T) {
 		{"totals a/ --start a/1", "/start_b64", "--start"},
 		{"list a/ --where /n=7", "/where/0/in/0", "--where"},
 		{"query x --where /n=7", "/where/0/field", "--where"},
-		{"index create y --prefix a/ --field /n:decimal", "/fields/0/type", "--field"},
+		{"index create y --prefix a/ --field /n", "/fields", "--field"},
 	} {
 		node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
 			clienttest.WriteProblem(w, r, &api.InvalidError{Where: c.member, Detail: "is wrong"})
@@ -154,6 +154,30 @@ func TestErrorsOfNodesNameFlags(t *testing.T) {
 		})
 		if code, out := runAt(node, c.line); code != cli.ExitUsage || !strings.HasPrefix(out, "ringkv: "+c.flag+" is wrong\n") {
 			t.Errorf("%s: exit code %d:\n%s", c.line, code, out)
+		}
+	}
+}
+
+func TestLongBoundNamesItsFlag(t *testing.T) {
+	code, out := runAt(indexedNode(t), "totals --start "+strings.Repeat("a", api.MaxKeyBytes+1))
+	if code != cli.ExitUsage || !strings.HasPrefix(out, "ringkv: --start of 1025 bytes is larger than 1024 bytes\n") {
+		t.Errorf("exit code %d:\n%s", code, out)
+	}
+}
+
+func TestRefusalsOfAnOldNodeAskForAnUpgrade(t *testing.T) {
+	node := indexedNode(t)
+	for line, member := range map[string]string{
+		"query x --where /n=7":                          "/where",
+		"query x --on-misfits fail":                     "/on_misfits",
+		"index create y --prefix a/ --field /n:decimal": "/fields/0/type",
+	} {
+		node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			clienttest.WriteProblem(w, r, &api.InvalidError{Where: member, Detail: "is unknown"})
+			return true
+		})
+		if code, out := runAt(node, line); code != cli.ExitError || !strings.Contains(out, "a release after 0.9.0") {
+			t.Errorf("%s: exit code %d:\n%s", line, code, out)
 		}
 	}
 }

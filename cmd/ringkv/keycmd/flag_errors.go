@@ -11,10 +11,13 @@ import (
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
-const misfitRemedy = "Correct the record, or give the field the type that it has there"
+const misfitRemedy = "Correct such records, or give the field the type that its values have"
 
 // inTermsOfFlags makes an error about a member of a request one about the flag of cmd that has set it. Other errors stay as they are.
 func inTermsOfFlags(cmd *cobra.Command, err error) error {
+	if errors.Is(err, api.ErrUpgradePending) { // it may wrap the refusal of a member by a node of 0.9.0
+		return err
+	}
 	if e, ok := errors.AsType[*api.MisfitsError](err); ok {
 		problem := api.NewProblem(e, false)
 		problem.Detail = e.String() + ". " + misfitRemedy + ". For a result without misfits, add --on-misfits report"
@@ -25,6 +28,9 @@ func inTermsOfFlags(cmd *cobra.Command, err error) error {
 	}
 	if e, ok := errors.AsType[*fieldindex.InputError](err); ok && flagOf(cmd, e.Where) != "" {
 		return cli.UsageError(cmd, &api.InvalidError{Where: flagOf(cmd, e.Where), Detail: e.Detail})
+	}
+	if e, ok := errors.AsType[*api.LimitError](err); ok && flagOf(cmd, e.What) != "" {
+		return cli.UsageError(cmd, &api.LimitError{What: flagOf(cmd, e.What), Limit: e.Limit, Actual: e.Actual, Unit: e.Unit})
 	}
 	return err
 }

@@ -117,13 +117,21 @@ func compileIndex(x *api.Index) (*fieldindex.Index, error) {
 	return fieldindex.New(1, d)
 }
 
-// explainRefusal names the flags in an error of a create. The pointers are valid, so a node refuses one only if no sampled record has it.
+// explainRefusal names the flags in an error of a create. The definition is valid, so a node refuses a pointer only if no sampled record
+// has it, and a type only if the node is too old.
 func explainRefusal(cmd *cobra.Command, x *api.Index, err error) error {
 	refusal, ok := errors.AsType[*api.InvalidError](err)
+	if !ok {
+		return err
+	}
 	for i, f := range x.Fields {
-		if ok && refusal.Where == fmt.Sprintf("/fields/%d/field", i) {
+		switch refusal.Where {
+		case fmt.Sprintf("/fields/%d/field", i):
 			const text = "%s is in none of the sampled records. %s. If records get this field only later, add --optional %[1]s"
-			return cli.UsageError(cmd, &api.InvalidError{Where: "--field", Detail: fmt.Sprintf(text, plain(f.Field), spellingAdvice("--field", f.Field))})
+			detail := fmt.Sprintf(text, plain(f.Field), spellingAdvice("--field", f.Field))
+			return cli.UsageError(cmd, &api.InvalidError{Where: "--field", Detail: detail})
+		case fmt.Sprintf("/fields/%d/type", i):
+			return fmt.Errorf("%w: the type %s of --field needs a release after 0.9.0 on all nodes", api.ErrUpgradePending, f.Type)
 		}
 	}
 	return inTermsOfFlags(cmd, err)

@@ -51,7 +51,7 @@ reader, the snapshot is buffered in TMPDIR.
 		Args: cli.UsageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.Prefix = strings.Join(args, "")
-			if err := cmp.Or(a.checkOutput(&wanted), checkList(&opts, &wanted)); err != nil {
+			if err := cmp.Or(a.checkOutput(&wanted), checkList(&opts, &filter, &wanted)); err != nil {
 				return cli.UsageError(cmd, err)
 			}
 			opts.KeysOnly = a.printsOnlyKeys(&wanted)
@@ -75,12 +75,14 @@ reader, the snapshot is buffered in TMPDIR.
 }
 
 // checkList validates the flags of list.
-func checkList(o *client.ListOptions, wanted *listingOutput) error {
+func checkList(o *client.ListOptions, filter *filterFlags, wanted *listingOutput) error {
 	switch {
 	case o.Limit < 0:
 		return fmt.Errorf("--limit %d: want 0 or more", o.Limit)
 	case o.Snapshot && o.Delimiter != "":
 		return errors.New("want either --snapshot or --delimiter")
+	case len(filter.where) > 0 && o.Delimiter != "":
+		return errors.New("--where and --where-null need values, and the folders of --delimiter have none: leave one out")
 	case wanted.isCSV() && o.Delimiter != "":
 		return errors.New("--column needs values, and the folders of --delimiter have none: leave one out")
 	}
