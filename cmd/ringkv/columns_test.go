@@ -30,7 +30,8 @@ func newReportNode(t *testing.T, values map[string]string) reportNode {
 			t.Fatal(err)
 		}
 	}
-	if err := c.CreateIndex(t.Context(), api.Index{Name: "all", AllKeys: true, Fields: []api.IndexField{{Field: "/absent"}}}); err != nil {
+	fields := []api.IndexField{{Field: "/absent", Optional: true}}
+	if err := c.CreateIndex(t.Context(), api.Index{Name: "all", AllKeys: true, Fields: fields}); err != nil {
 		t.Fatal(err)
 	}
 	return reportNode{cluster}

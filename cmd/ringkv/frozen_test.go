@@ -34,6 +34,7 @@ var asked = []struct {
 	{command: "touch", args: "touch k --ttl 1h"},
 	{command: "list", args: "list"},
 	{command: "count", args: "count"},
+	{command: "totals", args: "totals --group-by /n none/"},
 	{command: "du", args: "du"},
 	{command: "index create", args: "index create x --prefix k --field /n"},
 	{command: "index list", args: "index list"},

@@ -15,8 +15,8 @@ const misfitRemedy = "Correct such records, or give the field the type that its 
 
 // inTermsOfFlags makes an error about a member of a request one about the flag of cmd that has set it. Other errors stay as they are.
 func inTermsOfFlags(cmd *cobra.Command, err error) error {
-	if errors.Is(err, api.ErrUpgradePending) { // it may wrap the refusal of a member by a node of 0.9.0
-		return err
+	if errors.Is(err, api.ErrUpgradePending) { // it may wrap the refusal of a member by a node of 0.9.0, which is no wrong usage
+		return &cli.CodedError{Code: cli.ExitError, Err: err}
 	}
 	if e, ok := errors.AsType[*api.MisfitsError](err); ok {
 		problem := api.NewProblem(e, false)
