@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -21,6 +22,21 @@ func TestReleasedHTTP(t *testing.T) {
 	checkReleased(t, release.RoutesRecord, httpOffer(t, text), httpOffer)
 }
 
+func TestRequiredFieldBreaksOnlyAnObjectThatExisted(t *testing.T) {
+	withBody := func(properties string) offer {
+		const form = "paths: {/q: {post: {requestBody: {content: {application/json: {schema: {properties: {%s}}}}}}}}"
+		return httpOffer(t, fmt.Appendf(nil, form, properties))
+	}
+	now := withBody("where: {items: {required: [f], properties: {f: {}}}}")
+	if got := withBody("").breaks(now); len(got) > 0 {
+		t.Errorf("a new optional member breaks %q", got)
+	}
+	got := withBody("where: {items: {properties: {f: {}}}}").breaks(now)
+	if len(got) != 1 || !strings.HasSuffix(got[0], "where[] field f is needed now") {
+		t.Errorf("a field that has become required breaks %q", got)
+	}
+}
+
 type object = map[string]any
 
 // document converts an OpenAPI document to an offer.
@@ -31,7 +47,7 @@ type document struct {
 
 func httpOffer(t *testing.T, text []byte) offer {
 	t.Helper()
-	d := document{offer: offer{has: make(map[string]string), needs: make(map[string]string)}}
+	d := document{offer: offer{has: make(map[string]string), alsoHas: make(map[string]bool), needs: make(map[string]string)}}
 	if err := yaml.Unmarshal(text, &d.root); err != nil {
 		t.Fatal(err)
 	}
@@ -86,6 +102,9 @@ func (d *document) operation(name string, op object, shared any) {
 	}
 }
 
+// describedCode matches the codes in the description of a response. Its example has only one of them.
+var describedCode = regexp.MustCompile("`([a-z_]+)`: ")
+
 func (d *document) response(name string, r object) {
 	d.has[name] = ""
 	headers, _ := r["headers"].(object)
@@ -98,6 +117,9 @@ func (d *document) response(name string, r object) {
 		if media == "application/problem+json" {
 			example, _ := d.resolve(m)["example"].(object)
 			d.has[fmt.Sprintf("%s code %v", name, example["code"])] = ""
+			for _, code := range describedCode.FindAllStringSubmatch(fmt.Sprint(r["description"]), -1) {
+				d.alsoHas[name+" code "+code[1]] = true
+			}
 			continue // its fields are the same everywhere
 		}
 		d.answer(name, d.content(r, media))
@@ -118,11 +140,15 @@ func (d *document) answer(name string, schema object) {
 	})
 }
 
-// request adds the fields of a JSON request to an operation.
+// request adds the fields of a JSON request to an operation. A required field of a nested object is needed only by that object.
 func (d *document) request(operation, name string, schema object) {
 	d.fields(name, schema, func(field string, required bool) {
-		if required {
-			d.needs[field] = operation
+		if !required {
+			return
+		}
+		d.needs[field] = operation
+		if parent := strings.TrimRight(field[:strings.LastIndex(field, " field ")], "[]"); parent != name {
+			d.needs[field] = parent
 		}
 	})
 }

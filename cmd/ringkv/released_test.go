@@ -14,8 +14,9 @@ import (
 
 // offer describes an interface: what it provides, and what it requires.
 type offer struct {
-	has   map[string]string // things that a program may use, each with its meaning
-	needs map[string]string // things that a program must send, each with the one in has that needs it
+	has     map[string]string // things that a program may use, each with its meaning
+	alsoHas map[string]bool   // things that only a text describes; they keep an earlier promise, but make none
+	needs   map[string]string // things that a program must send, each with the one in has that needs it
 }
 
 // breaks returns the differences that would break programs written for the old interface.
@@ -23,7 +24,7 @@ func (old offer) breaks(now offer) []string {
 	var all []string
 	for name, meaning := range old.has {
 		switch have, ok := now.has[name]; {
-		case !ok:
+		case !ok && !now.alsoHas[name]:
 			all = append(all, name+" is gone")
 		case have != meaning:
 			all = append(all, fmt.Sprintf("%s is %q, and was %q", name, have, meaning))
