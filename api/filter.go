@@ -12,9 +12,10 @@ import (
 
 // The limits of filters.
 const (
-	MaxFilters      = 16   // conditions in where
-	MaxFilterValues = 100  // values in Filter.In
-	MaxMisfits      = 1000 // the number at which the counting of misfits stops
+	MaxFilters      = 16      // conditions in where
+	MaxFilterValues = 100     // values in Filter.In
+	MaxFilterBytes  = 1 << 20 // of the values of all conditions, as JSON text
+	MaxMisfits      = 1000    // the number at which the counting of misfits stops
 )
 
 // Filter is one condition of where, in a total, a listing or a query. It has a field and one test: In, Exists, or a range. Its values are
@@ -119,6 +120,7 @@ func nameEquivalent(err error) error {
 
 // where parses an array of filters.
 func (d *decoder) where() (filters []Filter, _ error) {
+	size := 0
 	err := d.Array(func(i int) error {
 		if i >= MaxFilters {
 			return d.ErrorAt(fmt.Sprintf("is one condition too many: where has at most %d; join the values of one field with in", MaxFilters))
@@ -129,9 +131,20 @@ func (d *decoder) where() (filters []Filter, _ error) {
 			return nameEquivalent(err)
 		}
 		filters = append(filters, f)
+		if size += f.valueBytes(); size > MaxFilterBytes {
+			return &LimitError{What: "/where", Limit: MaxFilterBytes}
+		}
 		return d.checkFilter(&f, seen)
 	})
 	return filters, err
+}
+
+func (f *Filter) valueBytes() int {
+	size := len(f.Start) + len(f.End)
+	for _, value := range f.In {
+		size += len(value)
+	}
+	return size
 }
 
 func (d *decoder) filterMember(name string, f *Filter) (err error) {

@@ -74,7 +74,8 @@ func TestQueries(t *testing.T) {
 				t.Errorf("%s: %+v", query, p)
 			}
 		}
-		const whole = `{"items":[{"key":"a/1","value":"{\"seller\":\"b\",\"total\":1}","version":1}],"prefix":"a/"}`
+		const whole = `{"items":[{"key":"a/1","value":"{\"seller\":\"b\",\"total\":1}","version":1}],` +
+			`"misfits":{"count":1,"key":"a/6"},"prefix":"a/"}`
 		s.want("read", "POST", queryTarget("x"), `{"equal":["b"]}`, 200, whole)
 		cursor := s.page("read", "x", `{"equal":["a"],"keys_only":true,"limit":2}`).NextCursor
 		s.want("read", "POST", queryTarget("x"), `{"cursor":"`+cursor+`"}`, 200, `{"items":[{"key":"a/2","version":2,"size":26}],"prefix":"a/"}`)

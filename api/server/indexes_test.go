@@ -68,9 +68,10 @@ func (s indexServer) refusal(method, target, body string, status int) *api.Probl
 	return problem(s.t, methodForOutcome(method, path), w)
 }
 
-// methodForOutcome returns the method by which problem judges a request. A query has no outcome, like a GET.
+// methodForOutcome returns the method by which problem judges a request. A POST that only reads has no outcome, like a GET.
 func methodForOutcome(method, path string) string {
-	if strings.HasPrefix(path, api.PathIndexes+"/") && strings.HasSuffix(path, "/"+api.IndexQueryPath) && method == http.MethodPost {
+	isQuery := strings.HasPrefix(path, api.PathIndexes+"/") && strings.HasSuffix(path, "/"+api.IndexQueryPath)
+	if method == http.MethodPost && (isQuery || path == api.PathTotals || path == api.PathList) {
 		return http.MethodGet
 	}
 	return method

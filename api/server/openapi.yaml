@@ -3589,6 +3589,7 @@ components:
             type: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md#misfits
             title: Misfits might match
             status: 409
+            detail: 3 records, such as "inv/6", might match, but have a field that does not fit its type
             code: misfits
             retryable: false
             misfits: {count: 3, key: inv/6}
@@ -3878,6 +3879,7 @@ components:
         prefixes: {type: array, items: {type: string}, description: With a delimiter.}
         prefixes_b64: {type: array, items: {type: string}, description: Those that are not valid UTF-8.}
         next_cursor: {type: string, description: Absent on the last page.}
+        misfits: {$ref: "#/components/schemas/Misfits"}
     Index:
       description: A definition has `prefix`, or `prefix_b64` if that is not valid UTF-8, or else `all_keys`. It never changes.
       type: object
@@ -3903,11 +3905,16 @@ components:
               field: {type: string, description: "A JSON Pointer, such as `/created`."}
               type:
                 type: string
-                enum: [text, number, time, boolean]
+                enum: [text, number, decimal, time, boolean]
                 default: text
                 description: >-
                   Texts compare by their UTF-8 bytes, numbers by their exact value, and times (RFC 3339, with `Z` or an offset) by their
-                  instant. A value of another type makes its record a misfit, and counts as null.
+                  instant. `decimal` also takes a string that contains only a number. A value of another type makes its record a misfit, and
+                  sorts after all values.
+              optional:
+                type: boolean
+                description: >-
+                  Without it, a new index is refused if none of at least 20 sampled records has the field. It is no part of the definition.
     IndexStatus:
       allOf:
         - $ref: "#/components/schemas/Index"
@@ -4845,6 +4852,7 @@ components:
           type: array
           description: "Of a transaction: all false conditions in order, or the operation that failed."
           items: {$ref: "#/components/schemas/TxnFailure"}
+        misfits: {$ref: "#/components/schemas/Misfits"}
         earlier_status:
           type: integer
           description: "Of `idempotency_key_reused`: the status of the earlier request, 412 if it changed nothing. Absent if the node cannot tell."

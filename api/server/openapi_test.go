@@ -132,6 +132,8 @@ func TestExamples(t *testing.T) {
 		"GET /v1/indexes":                   func() any { return new(api.IndexList) },
 		"GET /v1/consumer-groups":           func() any { return new(api.GroupList) },
 		"PUT /v1/indexes/{name}":            func() any { return new(api.Index) },
+		"POST /v1/totals":                   func() any { return new(api.Totals) },
+		"POST /v1/list":                     func() any { return new(api.ListPage) },
 		"POST /v1/indexes/{name}/query":     func() any { return new(api.QueryPage) },
 		"GET /v1/cluster":                   func() any { return new(api.Cluster) },
 		"GET /v1/cluster/moves":             func() any { return new(api.Moves) },
@@ -230,8 +232,9 @@ func checkProblemExample(t *testing.T, where, status string, example any) {
 	var p api.Problem
 	decodeExample(t, where, example, &p)
 	method, _, _ := strings.Cut(where, " ")
-	isQuery := strings.HasPrefix(where, "POST /v1/indexes/{name}/query ")
-	want := api.NewProblem(p.Code.Sentinel(), method == "PUT" || method == "PATCH" || method == "DELETE" || method == "POST" && !isQuery)
+	path := strings.Fields(where)[1]
+	method = methodForOutcome(method, path)
+	want := api.NewProblem(p.Code.Sentinel(), method == "PUT" || method == "PATCH" || method == "DELETE" || method == "POST")
 	if strconv.Itoa(p.Status) != status || p.Status != want.Status || p.Type != want.Type || p.Title != want.Title ||
 		p.Retryable != want.Retryable || p.Outcome != want.Outcome || p.Detail == "" {
 		t.Errorf("%s: example %+v, the server would say %+v", where, p, *want)

@@ -142,10 +142,10 @@ func totalsError(err error) error {
 	switch {
 	case errors.Is(err, totals.ErrTooManyGroups):
 		limit := &api.LimitError{What: "/group_by", Limit: totals.MaxGroups, Unit: "groups"}
-		return detailed{limit, fmt.Sprintf("the total has more than %d groups: %s", totals.MaxGroups, narrow)}
+		return detailed{limit, fmt.Sprintf("/group_by gives more than %d groups: %s", totals.MaxGroups, narrow)}
 	case errors.Is(err, totals.ErrTooLarge):
-		limit := &api.LimitError{What: "/group_by", Limit: totals.MaxBytes}
-		return detailed{limit, fmt.Sprintf("the groups of the total have more than %d MiB: %s", totals.MaxBytes>>20, narrow)}
+		limit := &api.LimitError{What: "the result", Limit: totals.MaxBytes}
+		return detailed{limit, fmt.Sprintf("the result has more than %d MiB: %s", totals.MaxBytes>>20, narrow)}
 	}
 	return err
 }

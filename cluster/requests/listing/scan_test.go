@@ -23,6 +23,8 @@ func (c confirming) ConfirmAll(context.Context, []ring.PartitionID) (executor.Le
 	return executor.Leaderships{}, nil
 }
 
+func (confirming) NoteReads() {}
+
 func (confirming) Locks(context.Context, *executor.Leaderships, []byte, []byte) ([]executor.LockedPartition, error) {
 	return nil, nil
 }

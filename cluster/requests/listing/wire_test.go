@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringkv/ringkv/cluster/replication/router"
 	"github.com/ringkv/ringkv/cluster/requests/rangeread"
+	"github.com/ringkv/ringkv/internal/fieldindex"
 	"github.com/ringkv/ringkv/ring"
 	"github.com/ringkv/ringkv/storage"
 )
@@ -25,6 +26,9 @@ func TestEncodingsStayTheSame(t *testing.T) {
 	page := scanResponse{notLed: []ring.PartitionID{3}, leaders: []ring.NodeID{4}}
 	page.Items, page.Next = []Item{item}, []byte("n")
 	step := snapshotRequest{scanRequest{List: List{Limit: 1}}, stepVerify, 9, []rangeread.Mark{{Partition: 2, Index: 300}}}
+	filtered := &scanRequest{List: List{Limit: 1, Filter: &Filter{MisfitSpans: []fieldindex.Span{{Low: []byte{3}, High: []byte{4}}}}}}
+	misfit := Item{Item: storage.Item{Key: []byte("k"), Misfit: true}}
+	misfits := scanResponse{Page: Page{Items: []Item{misfit}, Misfits: fieldindex.Misfits{Count: 2, Key: []byte("m")}}}
 	for name, c := range map[string]struct {
 		got  []byte
 		want string
@@ -36,6 +40,8 @@ func TestEncodingsStayTheSame(t *testing.T) {
 		"snapshot answer": {encodeSnapshotResponse(snapshotResponse{page, step.marks, true}), "010102ac0201016e010304ac02e80707016b017401760506"},
 		"close":           {encodeCloseNotice(9), "0000020900"},
 		"page":            {page.append(nil, scan), "01016e010304ac02e80707016b017401760506"},
+		"filtered scan":   {filtered.append(nil), "0000000100000000000101030104"},
+		"misfits":         {misfits.append(nil, filtered), "000002016d000000016b000001"},
 		"last page":       {new(scanResponse).append(nil, scan), "0000"},
 	} {
 		if got := hex.EncodeToString(c.got); got != c.want {

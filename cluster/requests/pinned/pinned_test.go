@@ -172,3 +172,26 @@ func TestReadExcludesOtherReadsAndTheClose(t *testing.T) {
 		}
 	})
 }
+
+// A nearly full disk must not end a total, or a count could never finish there.
+func TestOnlyItsReaderEndsALongRead(t *testing.T) {
+	for closes, want := range map[bool]error{true: errNoView, false: context.DeadlineExceeded} {
+		synctest.Test(t, func(t *testing.T) {
+			var tasks sync.WaitGroup
+			o, v := newViews(t.Context(), &tasks, worker.Tight, nil), new(endingView)
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			err := errors.Join(o.Keep(1, v), o.UseUntilClosed(ctx, 1, func(ctx context.Context, _ engine.View) error {
+				if closes {
+					o.Close(1)
+				}
+				<-ctx.Done()
+				return context.Cause(ctx)
+			}))
+			ended := time.Now()
+			if tasks.Wait(); !errors.Is(err, want) || !v.closed.Equal(ended) {
+				t.Errorf("the read has ended at %v with %v, want %v; the view was closed at %v", ended, err, want, v.closed)
+			}
+		})
+	}
+}

@@ -106,7 +106,7 @@ func (t *Totaler) compute(request context.Context, req Request, part *partReques
 	defer cancel()
 	err := t.cfg.Lister.ReadSnapshot(ctx, part.View, func(ctx context.Context, v *rangecut.View) (err error) {
 		if t.computing.Acquire(ctx, 1) != nil {
-			return errNoTurn
+			return context.Cause(ctx)
 		}
 		defer t.computing.Release(1)
 		var memory tableMemory
@@ -138,11 +138,11 @@ func (t *Totaler) compute(request context.Context, req Request, part *partReques
 // tableMemory is what a request has taken for a table.
 type tableMemory struct{ taken int64 }
 
-// take takes what a table has grown by from the claim of ctx. A table counts for a quarter of the pool at most, so that a small node can
-// compute every total. Error: budget.ErrExhausted.
+// take takes what a table has grown by from the claim of ctx. It counts for a small part of the pool at most, because a total may last a
+// minute, and must leave memory to other requests even on a small node. Error: budget.ErrExhausted.
 func (m *tableMemory) take(ctx context.Context, table *totals.Table) error {
 	claim := budget.Of(ctx)
-	more := min(table.Memory(), claim.Limit()/4) - m.taken
+	more := min(table.Memory(), claim.Limit()/(4*MaxRunning)) - m.taken
 	if more <= 0 {
 		return nil
 	}

@@ -15,7 +15,7 @@ import (
 // cluster/replication/worker handle the deadlines of keys and locks.
 var timeless = []string{"ring", "txn",
 	"storage", "storage/change", "storage/command", "storage/layout", "storage/lease", "storage/locktable", "storage/memdb", "storage/snapshot",
-	"storage/indexing", "internal/fieldindex",
+	"storage/indexing", "internal/fieldindex", "internal/totals",
 	"cluster/members/bootstrap", "internal/load/hotkeys", "cluster/replication/leaders", "cluster/replication/meta", "cluster/replication/readindex", "cluster/replication/replica", "cluster/replication/worker", "cluster/replication/lockqueue"}
 
 // wallClocks are the files that may convert wall-clock time to a number, and what for. Correctness must not depend on it, with
@@ -35,6 +35,7 @@ var wallClocks = map[string]string{
 	"txn/arbiter/message.go":                  "the same for one that has waited for its turn",
 	"api/redis/command/clock.go":              "TIME, and absolute times of expiry from Redis clients, which become TTLs",
 	"internal/fieldindex/time.go":             "the time in a value, for its order",
+	"internal/fieldindex/decoding.go":         "the same time, for a result",
 	"api/server/collector.go":                 "a metric",
 	"cluster/stats.go":                        "a metric",
 	"api/server/http1/client.go":              "a deadline that is over",
