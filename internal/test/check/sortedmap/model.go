@@ -83,7 +83,7 @@ func (x *execution) explains(t *Txn) bool {
 	}
 	for i, op := range ops {
 		got := x.execute(op)
-		if out.Results != nil && (got.Deleted != out.Results[i].Deleted || !slices.Equal(got.Items, out.Results[i].Items)) {
+		if out.Results != nil && !out.Results[i].agrees(got) {
 			return false
 		}
 	}

@@ -15,6 +15,7 @@ package sortedmap
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 )
@@ -146,6 +147,29 @@ type Item struct{ Key, Value string }
 type Result struct {
 	Items   []Item // of a list
 	Deleted int    // of a range delete
+	// Summary stands in place of Items if the client has received only something that follows from them, such as their total.
+	Summary Summary
+}
+
+// Summary is the answer to a read that does not return its items.
+type Summary interface {
+	// Describes reports whether the answer is right if the read has found these items.
+	Describes(items []Item) bool
+}
+
+// agrees reports whether r is what a client may receive if the model gives want.
+func (r Result) agrees(want Result) bool {
+	if r.Summary != nil {
+		return r.Summary.Describes(want.Items)
+	}
+	return r.Deleted == want.Deleted && slices.Equal(r.Items, want.Items)
+}
+
+func (r Result) String() string {
+	if r.Summary != nil {
+		return fmt.Sprint(r.Summary)
+	}
+	return fmt.Sprintf("{%v %d}", r.Items, r.Deleted)
 }
 
 // Failure is a false condition.
