@@ -30,14 +30,19 @@ type indexScene struct {
 	lastID  atomic.Int64   // of a value
 }
 
+func newIndexScene(w *world) *indexScene {
+	scene := &indexScene{world: w, history: querycheck.New(w.now, time.Second)}
+	for i := range w.maxNodes() {
+		scene.plain = append(scene.plain, w.newPlainClient(1, &node{ip: nodeIP(i + 1)}))
+	}
+	return scene
+}
+
 // playIndexes plays on a whole cluster. In the end that must be whole again, with the right entries on all nodes.
 func playIndexes(t *testing.T, s shape, play func(*indexScene)) {
 	s.indexes = true
 	playScript(t, s, func(w *world) {
-		scene := &indexScene{world: w, history: querycheck.New(w.now, time.Second)}
-		for i := range w.maxNodes() {
-			scene.plain = append(scene.plain, w.newPlainClient(1, &node{ip: nodeIP(i + 1)}))
-		}
+		scene := newIndexScene(w)
 		play(scene)
 		if _, err := scene.history.Check(); err != nil {
 			w.fail("%v", err)

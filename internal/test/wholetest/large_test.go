@@ -89,7 +89,7 @@ func (s largeShape) run(w *world) {
 	if !w.formInTime() {
 		return
 	}
-	w.load = w.startWorkload(workload.All&^workload.Archiver | w.useIndexes())
+	w.load = w.startWorkload(workload.All&^workload.Archiver | workload.Totals | w.useIndexes())
 	steps := []func(){w.takeNode, w.removeNode, w.drainAndRefill, w.changeReplicasInTime}
 	w.rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
 	for _, step := range slices.Insert(steps[:2], 0, w.readInTime) {

@@ -46,7 +46,7 @@ func TestLifecycle(t *testing.T) {
 		if w.foundingLevel = feature.Oldest; !w.formInTime() {
 			return
 		}
-		w.load = w.startWorkload(workload.All &^ workload.Archiver)
+		w.load = w.startWorkload(workload.All&^workload.Archiver | workload.Totals)
 		w.foundingLevel = 0
 		for _, step := range []func(){w.upgrade, w.takeNode, w.loseZone, w.replaceDiskInTime, w.removeNode, w.changeReplicasInTime, w.readInTime} {
 			if step(); w.failed() || !w.transfers() {
@@ -70,14 +70,6 @@ func (w *world) inZone(zone int) []*node {
 
 // upgrade restarts the nodes zone by zone, and raises the feature level. They run this build before too.
 func (w *world) upgrade() {
-	atLevel := func(want feature.Level) error {
-		for _, n := range w.filter((*node).running) {
-			if level := n.process.node.Load().Level(); level != want {
-				return fmt.Errorf("%v is at level %d, want %d", n, level, want)
-			}
-		}
-		return nil
-	}
 	for zone := 0; zone < w.shape.zones && !w.failed(); zone++ {
 		w.wholeInTime("a zone restarts", 0, func() error {
 			w.stopNodes(w.inZone(zone)...)
@@ -91,13 +83,13 @@ func (w *world) upgrade() {
 		return
 	}
 	w.inTime("the feature level rises", actionLimit, func(within time.Duration) error {
-		if err := atLevel(feature.Oldest); err != nil {
+		if err := w.checkLevel(feature.Oldest); err != nil {
 			return err
 		}
 		if err := w.nodes[0].admin.FinishUpgrade(w.within(within)); err != nil {
 			return err
 		}
-		return w.awaitUntil(time.Now().Add(within), func() error { return atLevel(feature.Newest) })
+		return w.awaitUntil(time.Now().Add(within), func() error { return w.checkLevel(feature.Newest) })
 	})
 	w.load.Raise(feature.Newest)
 }

@@ -28,12 +28,13 @@ var (
 	runsFlag     = flag.Int("runs", 0, "run so many seeds")
 	durationFlag = flag.Duration("for", 0, "run seeds for so long")
 	repeatFlag   = flag.Bool("repeat", false, "with -runs or -for, run -seed again and again")
-	onlyFlag     = flag.String("only", "", `draw only from these actions, separated by commas; "indexes" and "vacuums" add those to the run`)
+	onlyFlag     = flag.String("only", "", `draw only from these actions, separated by commas; "indexes", "vacuums" and "upgrade" add those`)
 	failuresFlag = flag.Int("failures", 10, "stop after so many runs have failed")
 	largeFlag    = flag.Bool("large", false, "with -seed, -runs or -for, draw large shapes, and judge their progress too")
 	crowdsFlag   = flag.Int("crowds", 4, "one in so many actions meets a crowd on hot keys; 0: none")
 	readsFlag    = flag.Bool("reads-only", false, "only reads and the archiver load the cluster, so runs are cheap, and few refused writes warn")
 	queriesFlag  = flag.Bool("queries-only", false, "as -reads-only, but each run also has the clients of indexes")
+	totalsFlag   = flag.Bool("totals-only", false, "as -queries-only, but each run also has the clients of totals")
 	keepFlag     = flag.Bool("keep", false, "keep the trace of a run that passes")
 )
 
@@ -45,7 +46,7 @@ var fixedRuns = []struct {
 }{
 	{"crashes and cuts", 12, "kill,power-loss,blackout,split,cut,one-way-cut,loss,reset,slow-disk,disk-error,revoke-token,indexes,vacuums"},
 	{"damage", 114, "flip-bits,kill,backup"},
-	{"lost sectors", 114, "zero-sectors,kill,backup,indexes"},
+	{"lost sectors", 114, "zero-sectors,kill,backup,indexes,upgrade"},
 	{"damage to large engines, four replicas, uneven weights", 35197, "flip-bits,zero-sectors,kill"},
 	{"members", 186, "turnover,remove,drain,stop,full-disk"},
 	{"missing disks", 316, "start-without-disk,kill,stop,reset,cut"},
@@ -74,7 +75,7 @@ const countsPrefix = "counts: "
 
 func TestWholeNodes(t *testing.T) {
 	for name := range strings.SplitSeq(*onlyFlag, ",") {
-		known := name == "" || name == withIndexes || name == withVacuums
+		known := name == "" || name == withIndexes || name == withVacuums || name == withUpgrade
 		if !known && !slices.ContainsFunc(actions(), func(a action) bool { return a.name == name }) {
 			t.Fatalf("-only: there is no action %q; DESIGN.md lists them", name)
 		}
@@ -139,6 +140,7 @@ func TestWholeNodes(t *testing.T) {
 					t.Error("the oracle has not held health against a node that is down")
 				}
 				if passed {
+					checkTotals(t, drawShape(r.seed, r.only), total)
 					checkThresholds(t, drawShape(r.seed, r.only).thresholds, total)
 				}
 			})
@@ -191,7 +193,7 @@ func hunt(t *testing.T) counts {
 func runInChild(t *testing.T, seed uint64, only string, total counts) (passed bool) {
 	test, flags := "TestWholeNodes", []string{
 		"-only=" + only, fmt.Sprint("-large=", *largeFlag), fmt.Sprint("-crowds=", *crowdsFlag),
-		fmt.Sprint("-reads-only=", *readsFlag), fmt.Sprint("-queries-only=", *queriesFlag),
+		fmt.Sprint("-reads-only=", *readsFlag), fmt.Sprint("-queries-only=", *queriesFlag), fmt.Sprint("-totals-only=", *totalsFlag),
 	}
 	if t.Name() == groupsTest {
 		test, flags = groupsTest, []string{"-groups"}

@@ -34,6 +34,7 @@ type shape struct {
 	cores                              float64 // for admission; 0 for those of the process
 	indexes                            bool    // the clients create, drop and query indexes
 	vacuums                            bool    // an operator vacuums the cluster beside the faults
+	upgrades                           bool    // the cluster forms at feature.Oldest, and raises its level before the faults
 	steps                              int
 	actions                            []string // the steps are drawn from these
 }
@@ -76,8 +77,9 @@ func drawShape(seed uint64, only string) shape {
 	s.drawVariants()
 	// The indexes have random streams of their own too. Some runs have none, as many clusters do.
 	drawn := only == "" && !*readsFlag && rand.New(rand.NewPCG(seed, 3<<32)).IntN(4) > 0
-	s.indexes = drawn || *queriesFlag || slices.Contains(strings.Split(only, ","), withIndexes)
+	s.indexes = drawn || *queriesFlag || *totalsFlag || slices.Contains(strings.Split(only, ","), withIndexes)
 	s.vacuums = slices.Contains(s.actions, vacuumAction) || slices.Contains(strings.Split(only, ","), withVacuums)
+	s.upgrades = only == "" && rand.New(rand.NewPCG(seed, 4<<32)).IntN(4) == 0 || slices.Contains(strings.Split(only, ","), withUpgrade)
 	return s
 }
 

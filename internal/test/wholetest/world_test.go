@@ -18,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cluster/replication/diskspace"
 	"github.com/ringkv/ringkv/cluster/replication/meta"
@@ -142,17 +143,26 @@ func (w *world) must(err error) {
 }
 
 func (w *world) run() {
+	if w.shape.upgrades {
+		w.foundingLevel = feature.Oldest
+	}
 	w.form()
 	if !w.makeWhole() {
 		return
 	}
 	w.useLoadToken()
 	queries := w.useIndexes()
-	if *readsFlag || *queriesFlag {
+	switch {
+	case *totalsFlag:
+		w.load = w.startWorkload(workload.OldKeys | workload.Archiver | workload.Totals | queries)
+	case *readsFlag || *queriesFlag:
 		w.load = w.startWorkload(workload.OldKeys | workload.Archiver | queries)
-	} else {
-		w.load = w.startWorkload(workload.All | queries)
+	default:
+		w.load = w.startWorkload(workload.All | workload.Totals | queries)
 		w.load.StartVolleys() // the other clients draw only a few in a short run
+	}
+	if w.shape.upgrades {
+		w.upgradeBesideClients()
 	}
 	w.playFaults()
 }
@@ -267,6 +277,7 @@ func (w *world) gossipAddrs() (addrs []string) {
 // newClient returns a client on a host. Without a token in cfg it has the operator's.
 func (w *world) newClient(host *memnet.Host, cfg client.Config) *client.Client {
 	cfg.Network = host
+	cfg.OnMisfits = func(api.Misfits) {} // the workload writes them on purpose
 	if w.shape.tls {
 		cfg.TLS = secret.ClientTLS([]secret.Secret{w.secret})
 		if cfg.Token == "" {

@@ -30,8 +30,9 @@ const (
 	Journals
 	Archiver
 	Queries // creates and drops indexes, so some of its requests fail in any cluster
+	Totals  // uses indexes only beside Queries. Its totals fail below their level
 
-	// All are the parts that a strict run can have: all but Queries.
+	// All are the parts that a strict run can have: all but Queries and Totals.
 	All = Queries - 1
 )
 

@@ -107,8 +107,8 @@ func (r *ranges) items(found []client.Item, keysOnly bool) (items []sortedmap.It
 	return items
 }
 
-// end records how a call has ended. out counts only without an error.
-func (r *ranges) end(call *sortedmap.Call, out sortedmap.Response, err error) {
+// endCall records how a call has ended. out counts only without an error.
+func endCall(call *sortedmap.Call, out sortedmap.Response, err error) {
 	switch outcomeOf(err) {
 	case serial.Committed:
 		call.End(out)
@@ -138,7 +138,7 @@ func (r *ranges) write(ctx context.Context, c *worker, d *directory) {
 		_, err = c.Put(ctx, op.Span.Start, op.value)
 	}
 	r.request(c, "write into a range", began, err, "%v", op.Op)
-	r.end(call, sortedmap.Response{Status: sortedmap.Then}, err)
+	endCall(call, sortedmap.Response{Status: sortedmap.Then}, err)
 }
 
 // read gets a key, or lists a part of the directory or of one tag.
@@ -187,7 +187,7 @@ func (r *ranges) get(ctx context.Context, c *worker, d *directory, key string) {
 		err = nil
 	}
 	r.request(c, "get in a range", began, err, "%s %v", key, items)
-	r.end(call, found(items), err)
+	endCall(call, found(items), err)
 }
 
 // listing is a List, or with stream an Export.

@@ -168,7 +168,7 @@ func (r *ranges) send(ctx context.Context, c *worker, d *directory, t *rangeTxn)
 		out = r.response(t, result)
 	}
 	r.request(c, "range transaction", began, err, "%v", sortedmap.Txn{Client: c.id, Call: began, Return: r.Now(), Request: in, Response: out})
-	r.end(call, out, err)
+	endCall(call, out, err)
 	return err
 }
 
@@ -215,7 +215,7 @@ func (r *ranges) readAndCommit(ctx context.Context, c *worker, d *directory) {
 		return err
 	}, AnyProtocol(c.rng)...)
 	r.request(c, "tx.List", began, err, "%v", sortedmap.Txn{Client: c.id, Call: began, Return: r.Now(), Request: in, Response: out})
-	r.end(call, out, err)
+	endCall(call, out, err)
 }
 
 // execute returns what op has read.

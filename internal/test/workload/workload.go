@@ -46,6 +46,7 @@ var needs = map[Parts]struct {
 	Journals:  {feature.Oldest, []string{succeeded(journalTransfer), succeeded(entriesSnapshot)}},
 	Archiver:  {feature.Oldest, nil},                            // ReadAll requires that it catches up
 	Queries:   {feature.Totals, []string{succeeded(queryPage)}}, // querycheck knows only its order of misfits
+	Totals:    {feature.Oldest, []string{succeeded(depotTransfer)}},
 }
 
 // Workload is the clients of one run. One goroutine calls its methods: Start, then Stop, ReadAll and Check in this order.
@@ -75,7 +76,7 @@ func Start(ctx context.Context, cfg Config) *Workload {
 	l.parts = map[Parts]part{
 		Registers: registers, Lists: newLists(r), Bank: bank, OldKeys: &oldKeys{r}, Receipts: newReceipts(r), Locks: newLocks(r),
 		Ranges: newRanges(r), Redis: &redisClients{r, registers, bank}, Sale: &sale{run: r, rng: r.stream(7000)},
-		Journals: &journals{run: r}, Queries: newQueries(r),
+		Journals: &journals{run: r}, Queries: newQueries(r), Totals: &totals{run: r},
 	}
 	l.reader = r.connect(r.Clients + 1)
 	l.connect()
@@ -101,6 +102,7 @@ func (l *Workload) Raise(level feature.Level) {
 		}
 	}
 	l.started |= fresh
+	l.parts[Totals].(*totals).supported.Store(level >= feature.Totals)
 	for _, p := range l.partsOf(fresh) {
 		r.must(fmt.Sprintf("set up %T", p), func(ctx context.Context) error { return p.setUp(ctx, l.reader) })
 	}
@@ -118,7 +120,7 @@ func (l *Workload) Raise(level feature.Level) {
 
 // partsOf returns the parts with steps of a set, always in the same order.
 func (l *Workload) partsOf(set Parts) (parts []part) {
-	for p := Registers; p <= Queries; p <<= 1 {
+	for p := Registers; p <= Totals; p <<= 1 {
 		if set&p != 0 && l.parts[p] != nil {
 			parts = append(parts, l.parts[p])
 		}
@@ -147,6 +149,9 @@ func (l *Workload) startLanes(set Parts) {
 		}
 		if i < queryWorkers {
 			lane(&worker{Client: c.Client, id: c.id, direct: c.direct, rng: l.run.stream(9000 + c.id)}, pause, Queries)
+		}
+		if i < totalWorkers {
+			lane(&worker{Client: c.Client, id: c.id, direct: c.direct, rng: l.run.stream(9500 + c.id)}, pause, Totals)
 		}
 	}
 	for id := 1; id <= redisWorkers; id++ {
