@@ -85,6 +85,7 @@ func tests() []test {
 		scripted("TestNameIsCreatedAgainWhileANodeIsDown"),
 		scripted("TestHealthNamesAnIndexThatRefusesQueries"),
 		scripted("TestHealthForetellsWhetherAStopFailsQueries"),
+		scripted("TestTotalOutlivesANode"),
 	}
 }
 
