@@ -26,6 +26,8 @@ func TestMisfitsThatARequestMeetsWarn(t *testing.T) {
 		}
 		s.page("operator", "x", `{"equal":["b"],"start":0}`) // the seller excludes the misfit
 		s.page("operator", "x", `{"misfits":true}`)
+		const indexList = `{"index":"x","of":[{"field":"/seller","type":"text"},{"field":"/total"}],"on_misfits":"report"}`
+		s.want("operator", "POST", api.PathTotals, indexList, 200, `"misfits":{"count":1`)
 		wantWarning("")
 		s.want("operator", "POST", queryTarget("x"), query, 200, `"misfits":{"count":1,"key":"a/2"}`)
 		wantWarning("Requests have met misfits in the index x.")
