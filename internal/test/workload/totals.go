@@ -201,7 +201,7 @@ func (t *totals) ask(ctx context.Context, c *worker, d *depot, q *drawnTotal) er
 // mayFailTotal reports whether faults explain an error. The failure of a node must make a total begin again, and is no internal error.
 func mayFailTotal(p *api.Problem) bool {
 	return p.Status == http.StatusServiceUnavailable || p.Status == http.StatusTooManyRequests || p.Status == http.StatusRequestTimeout ||
-		p.Code == api.CodeCorrupt
+		p.Code == api.CodeConflict || p.Code == api.CodeCorrupt // as a snapshot may
 }
 
 func totalsOptions(r *api.TotalsRequest) client.TotalsOptions {
