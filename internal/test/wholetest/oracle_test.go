@@ -216,7 +216,8 @@ func (o *oracle) ask(at *observed) (denied bool) {
 	}
 	o.line("oracle: %s says %s: %s", at.name, h.State, h.Summary)
 	// The warnings about a vacuum and about misfits outlast their causes, so they must not stand in for a problem about a fault.
-	healthy := !slices.ContainsFunc(h.Problems, func(p api.HealthProblem) bool { return p.Code != "vacuum_failed" && p.Code != "misfits_met" })
+	aboutFault := func(p api.HealthProblem) bool { return p.Code != "vacuum_failed" && p.Code != "misfits_met" }
+	healthy := !slices.ContainsFunc(h.Problems, aboutFault)
 	if healthy {
 		o.add(countHealthy, 1)
 	} else {

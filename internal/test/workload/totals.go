@@ -206,7 +206,8 @@ func mayFailTotal(p *api.Problem) bool {
 
 func totalsOptions(r *api.TotalsRequest) client.TotalsOptions {
 	query := optionsOf(api.IndexQuery{Equal: r.Equal, Start: r.Start, End: r.End})
-	o := client.TotalsOptions{Prefix: r.Prefix, Index: r.Index, Equal: query.Equal, Start: query.Start, End: query.End, OnMisfits: r.OnMisfits}
+	o := client.TotalsOptions{Prefix: r.Prefix, Index: r.Index, Equal: query.Equal, Start: query.Start, End: query.End}
+	o.OnMisfits = r.OnMisfits
 	if r.StartKey != "" {
 		o.Start, o.End = r.StartKey, r.EndKey
 	}

@@ -56,7 +56,7 @@ func TestTotalDescribesRecords(t *testing.T) {
 		{"a refusal in place of a report", open, `{` + misfit + `}`, false},
 		{"a refusal", `{"index":"i","end":2}`, `{` + misfit + `}`, true},
 		{"a report in place of a refusal", `{"index":"i","end":2}`, `{"groups":[{"count":1}],"scanned":1,` + misfit + `}`, false},
-		{"an excluded misfit", `{"index":"i","start":2,"where":[{"field":"/g","in":["x",null]}]}`, `{"groups":[{"count":2}],"scanned":2}`, true},
+		{"filtered out", `{"index":"i","start":2,"where":[{"field":"/g","in":["x",null]}]}`, `{"groups":[{"count":2}],"scanned":2}`, true},
 		{"absent members", `{"prefix":"r/","where":[{"field":"/p","exists":false}]}`, `{"groups":[{"count":2}],"scanned":4}`, true},
 	} {
 		if got := decodeTotal(t, c.request, c.answer).Describes(records); got != c.right {
