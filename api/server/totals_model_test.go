@@ -367,7 +367,7 @@ func TestTotalsAndFiltersAgainstAModel(t *testing.T) {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
 			testnet.Virtual(t, func(t *testing.T) {
 				m := &model{rng: seed.New(run, "totals"), records: map[string]modelRecord{}}
-				node := startNode(t, cluster.Config{Partitions: drawOne(m.rng, []int{1, 4})})
+				node := startNode(t, cluster.Config{Partitions: drawOne(m.rng, []int{1, 4, 128})})
 				m.groupServer = groupServer{Server: nodeServer(t, knowsOperator(), node, nil, withTokensOfAllKinds()), t: t}
 				m.index = append(m.drawFields(3), m.drawField())
 				definition, _ := json.Marshal(api.Index{Prefix: "a/", Fields: m.index})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
@@ -143,6 +144,22 @@ func TestLimitsOfGroupsAndOfFilteredPages(t *testing.T) {
 		const last = `{"where":[{"field":"/n","type":"number","start":16384}]}`
 		for _, target := range []string{api.PathList, queryTarget("x")} {
 			s.want("operator", "POST", target, last, 200, `{"items":[],"next_cursor":"`)
+		}
+	})
+}
+
+// A page ends where the first partition has used up its share. If each had one, most of what they examine would be examined again.
+func TestFilteredPageOfManyPartitionsKeepsWhatItExamines(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		node := startNode(t, cluster.Config{Partitions: 256})
+		s := indexServer{groupServer: groupServer{Server: nodeServer(t, knowsOperator(), node, nil, withTokensOfAllKinds()), t: t}}
+		padding := strings.Repeat("x", 32<<10)
+		for i := range 200 {
+			s.want("operator", "PUT", fmt.Sprintf("/v1/kv/a/%03d", i), fmt.Sprintf(`{"n":%d,"padding":%q}`, i, padding), 201, "")
+		}
+		for _, consistency := range []api.Consistency{api.Linearizable, api.Snapshot} {
+			body := fmt.Sprintf(`{"consistency":%q,"keys_only":true,"where":[{"field":"/n","type":"number","start":199}]}`, consistency)
+			s.want("operator", "POST", api.PathList, body, 200, `{"items":[{"key":"a/199",`)
 		}
 	})
 }

@@ -95,7 +95,7 @@ func (r *Lister) awaitRanges(ctx context.Context, locked []executor.LockedPartit
 func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.LockedPartition, req scanRequest, resp *scanResponse) error {
 	req.partitions = resp.led(req.partitions)
 	parts, err := make([]Page, 1), storage.ErrNoIndex
-	if req.entries > 0 && (len(req.partitions) > 1 || req.Definitions && len(req.partitions) > 0) {
+	if req.usesIndex() {
 		parts[0], err = r.scanIndex(ctx, v, locked, &req)
 	}
 	if _, lost := leaderOf(err); lost || errors.Is(err, storage.ErrNoIndex) {

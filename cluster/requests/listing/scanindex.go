@@ -22,15 +22,18 @@ const (
 	maxEntries = 16 << 10
 	// maxShortEntries keeps the first page of a long listing small, since the others cost less for each item.
 	maxShortEntries = 1000
+	// maxFilteredScans is the most partitions of a node that a filtered page scans one by one. They share MaxExamined, and the page ends
+	// where the first has used up its share. So with more of them, the next page would examine most of their records again.
+	maxFilteredScans = 64
 )
 
 // entries returns how many entries of its index each node may read for a page; 0 if it must scan each partition. A node indexes the keys
 // of all its replicas, so it need read only about Limit entries, of which it leads its share.
 func (l *List) entries() int {
 	switch {
-	case l.Filter.selects() && l.order != nil:
+	case l.Filter.selects():
 		return MaxExamined
-	case l.Continued || l.Filter.selects(): // a get for each item costs more than a scan (L4)
+	case l.Continued: // a get for each item costs more than a scan (L4)
 		return 0
 	case l.Delimiter != "" || l.Definitions:
 		return maxEntries
@@ -42,6 +45,17 @@ func (l *List) entries() int {
 		return min(l.Limit, maxShortEntries) + spareEntries
 	}
 	return min(l.Limit+spareEntries, maxEntries)
+}
+
+// usesIndex reports whether a node reads a page by its index, and not by a scan of each partition.
+func (r *scanRequest) usesIndex() bool {
+	switch {
+	case r.entries == 0:
+		return false
+	case r.Filter.selects():
+		return len(r.partitions) > maxFilteredScans
+	}
+	return len(r.partitions) > 1 || r.Definitions && len(r.partitions) > 0
 }
 
 // scanIndex reads a page of the requested partitions by the node's index, with its items ascending. Errors: storage.ErrNoIndex, and those
