@@ -43,6 +43,10 @@ func TestClientsWithPrefixesHaveTheirOwnIndexes(t *testing.T) {
 			if _, err := c.Totals(t.Context(), client.TotalsOptions{Index: "by-seller"}); !isInvalid(err, "beyond the client's prefix") {
 				t.Errorf("a total before the create: %v", err)
 			}
+			_, err := c.Totals(t.Context(), client.TotalsOptions{Index: "by-seller", Of: []string{"/total"}})
+			if !isInvalid(err, "beyond the client's prefix") {
+				t.Errorf("a total that meets a misfit of another client: %v", err)
+			}
 			mustCreateIndex(t, c, bySeller)
 			if got, err := keysOfQuery(c.Query(t.Context(), "by-seller", client.QueryOptions{PageSize: 1})); got != key+"1 "+key+"2" || err != nil {
 				t.Errorf("%q, %v", got, err)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -170,6 +171,9 @@ func (s keySpace) shortenProblem(p *api.Problem) {
 	switch {
 	case len(p.Failed) > 0:
 		p.Detail = (&api.TxnFailedError{Failed: p.Failed}).Error()
+	case p.Misfits.Count > 0 && !strings.HasPrefix(p.Misfits.Key, string(s)): // only a shared index can reach it
+		p.Code, p.Status, p.Misfits = api.CodeInvalid, http.StatusBadRequest, api.Misfits{}
+		p.Detail = "the index " + errBeyondPrefix.Error()
 	case p.Misfits.Count > 0:
 		p.Misfits = s.misfits(p.Misfits)
 		p.Detail = (&api.MisfitsError{Misfits: p.Misfits}).Error()
