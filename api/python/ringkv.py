@@ -4126,6 +4126,12 @@ class _EntryPages:
 _MOST_MISFITS = 1000  # Nodes stop counting there.
 
 
+def _beyond_prefix(op: str) -> InvalidRequestError:
+    """Returns the error for an index whose records or misfits may lie outside the client's prefix."""
+    remedy = "create the index with this client, or use the client that with_prefix was called on"
+    return InvalidRequestError(f"{op}: the index reaches beyond the client's prefix: {remedy}")
+
+
 class _Misfits:
     """Adds up the misfits of one call. Each page reports only those that no earlier page has reported."""
 
@@ -4286,7 +4292,7 @@ class _Call:
         error.node = node.address
         if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held", "index_exists"):
             raise error  # this holds for all attempts
-        error._outlasted = self.request.total and code == "unavailable" and time.monotonic() >= self._node_is_late
+        error._outlasted = self.request.total and code in ("unavailable", "overloaded") and time.monotonic() >= self._node_is_late
         if error._outlasted:
             raise error  # another attempt would compute the same, in no more time
         self._after, self.failure = answer.retry_after(), error
@@ -4343,6 +4349,8 @@ class _Call:
     def error(self, answer: _Answer, problem: Dict[str, Any]) -> Error:
         """The error that an answer with this problem stands for."""
         code = problem.get("code", _TRY_AGAIN.get(answer.status, ""))
+        if code == "misfits":
+            return self._misfits_error(problem)
         failed = problem.get("failed", [])
         kind = LockLostError if any("lock" in f or "lock_b64" in f for f in failed) else _ERRORS.get(code)
         if any(f.get("code") == "not_json" for f in failed):
@@ -4356,7 +4364,7 @@ class _Call:
             detail = "this is the peer port of a node: use its --http address"
         if self._prefix:
             detail = self._without_prefix(detail, code, failed)
-        error = self._misfits_error(problem) if code == "misfits" else kind(f"{self.request.op}: {detail}")
+        error = kind(f"{self.request.op}: {detail}")
         error.code, error.replayed = code, answer.replayed
         error._where = problem.get("where", "")
         if isinstance(error, KeyReusedError):
@@ -4372,6 +4380,8 @@ class _Call:
         return error
 
     def _misfits_error(self, problem: Dict[str, Any]) -> Error:
+        if not (_from_json(problem.get("misfits", {}), "key") or b"").startswith(self._prefix):  # Only a shared index can reach it.
+            return _beyond_prefix(self.request.op)
         misfits = _Misfits(self.request.op, self._prefix)
         misfits.add(problem)
         return misfits.error()
@@ -6552,8 +6562,7 @@ class _IndexRange:
     def _check_prefix(self, prefix: bytes) -> None:
         """Refuses an index that reaches beyond the client's prefix. Its pages, cursors and totals would contain other keys."""
         if not prefix.startswith(self._client._prefix):
-            remedy = "create the index with this client, or use the client that with_prefix was called on"
-            raise InvalidRequestError(f"{self._op}: the index reaches beyond the client's prefix: {remedy}")
+            raise _beyond_prefix(self._op)
 
     def _check_equal_times(self, stored: str, deadline: float) -> None:
         """Checks that each datetime in equal meets a field of type time. It asks for an empty range there, which reads no record."""
@@ -6605,9 +6614,12 @@ class _Listing:
         for name, bound in (("start", start), ("end", end)):
             if key := _bytes(bound, name):
                 keys[name] = client._prefix + key
+        self._filter = _filter_members(where, on_misfits)
+        if self._filter and client._prefix and keys["prefix"] == client._prefix:
+            keys.setdefault("start", client._prefix + b"\0")  # The key that is the prefix alone must not count as a misfit.
         params = {**keys, "keys_only": bool(keys_only), "reverse": bool(reverse), "consistency": "snapshot" if snapshot else ""}
         self._params: Dict[str, Any] = {name: value for name, value in params.items() if value}  # Only keys are bytes.
-        self._filter = _filter_members(where, on_misfits)
+        self._misfits_fail = on_misfits == "fail"
         self._client, self._prefix, self._reverse, self._snapshot = client, prefix, reverse, snapshot
         self._op = _quoted("list", prefix)
         self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
@@ -6619,6 +6631,8 @@ class _Listing:
         self._params["limit"] = int(min(self._wanted, _LARGEST_PAGE if self._snapshot else _PAGE))
         page = self._request_page(timeout)
         self.misfits.add(page)
+        if self._misfits_fail and "misfits" in page:  # Only a stream has them then.
+            raise self.misfits.error()
         items = list(self._items(page))
         if len(items) > self._wanted:
             del items[int(self._wanted) :]
@@ -6645,7 +6659,9 @@ class _Listing:
 
     def _stream(self, timeout: Optional[Seconds]) -> Dict[str, Any]:
         """Returns the whole listing as one page, by one request."""
-        params = {name: value for name, value in self._params.items() if name != "limit"}
+        limited = "where" in self._filter and self._wanted <= _LARGEST_PAGE  # Even a small page may be short then.
+        params = {name: value for name, value in self._params.items() if name != "limit" or limited}
+        self._filter.pop("on_misfits", None)  # A node could fail a stream only by cutting it, without a reason.
         answer = self._request(params, {"Accept": "application/x-ndjson"}, timeout)
         lines = [_Answer(answer.status, answer.headers, line).json() for line in answer.body.splitlines()]
         last = lines.pop() if lines else {}

@@ -155,6 +155,27 @@ class TestNodes(unittest.TestCase):
                 self.assertEqual((count, file), (3, __file__))
                 self.assertIn(key, ("bill/1", "bill/4", "bill/5"))
 
+    def test_misfits_fail_a_snapshot_stream(self):
+        with ringkv.Client(*testcluster.shared().addresses, timeout=PATIENCE).with_prefix("streamed/") as kv:
+            kv.put_many({**{f"{n:04}": '{"total":1}' for n in range(8100)}, "last": "no JSON"})  # more than the node sends at once
+            with self.assertRaises(ringkv.MisfitsError) as caught:
+                list(kv.list(where=ANY_TOTAL, snapshot=True, on_misfits="fail", keys_only=True))
+        self.assertEqual((caught.exception.count, caught.exception.key, caught.exception.code), (1, "last", "misfits"))
+
+    def test_snapshot_stream_ends_at_the_limit(self):
+        with misfit_warnings() as found:  # The misfit bill/1 leaves the first page short.
+            listed = list(self.kv.list("bill/", where=ANY_TOTAL, snapshot=True, limit=3))
+        self.assertEqual((keys(listed), found), ("bill/0 bill/2 bill/3", [(1, "bill/1", __file__)]))
+
+    def test_key_that_is_the_prefix_alone_is_no_misfit(self):
+        self.assertEqual(keys(list(self.kv.list(where=[In("/state", "new")], on_misfits="fail"))), "ship/4")
+
+    def test_misfits_beyond_the_prefix_of_the_client_are_not_counted(self):
+        with ringkv.Client(*testcluster.shared().addresses, timeout=PATIENCE) as whole:
+            stored = next(index.name for index in whole.indexes() if index.prefix == "totaled/bill/")
+        with self.assertRaisesRegex(ringkv.InvalidRequestError, "beyond the client's prefix"):
+            self.kv.with_prefix("ship/").totals(index=stored, of=["/total"])
+
     def test_listing_in_a_transaction_takes_no_filter(self):
         self.assertRaisesRegex(TypeError, "where", self.kv.txn().list, "{a}", where=ANY_TOTAL)
         self.assertRaisesRegex(TypeError, "where", self.kv.run_transaction, lambda tx: tx.list("{a}", where=ANY_TOTAL))
@@ -251,6 +272,10 @@ class TestPreparedAnswers(unittest.TestCase):
         refusals = [(409, "upgrade_pending"), (404, "no_route"), (405, "method_not_allowed"), (403, "forbidden")]
         for refusal in [*(problem(*refusal, "") for refusal in refusals), self.after(55, UNAVAILABLE)]:
             self.assertEqual((self.client(refusal, page("1", "2")).count(), self.paths()), (2, ["/v1/totals", "/v1/kv"]))
+
+    def test_count_lists_if_a_total_has_no_turn(self):
+        kv = self.client(self.after(55, problem(503, "overloaded", "", True)), page("1", "2"))
+        self.assertEqual((kv.count(), self.paths()), (2, ["/v1/totals", "/v1/kv"]))
 
     def test_old_node_is_named(self):
         for refusal, call in [

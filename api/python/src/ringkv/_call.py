@@ -19,7 +19,7 @@ from ._errors import (
     InvalidRequestError, KeyReusedError, LockHeldError, LockLostError, NotAJournalError, NotJSONError, OutcomeUnknownError, ProtectedError,
     RestoreIncompleteError, UnavailableError,
 )
-from ._misfits import _Misfits
+from ._misfits import _Misfits, _beyond_prefix
 from ._outcomes import Failure
 from ._request import _GivenUp, _Request
 
@@ -140,7 +140,7 @@ class _Call:
         error.node = node.address
         if code in ("condition_failed", "idempotency_key_reused", "lock_lost", "lock_held", "index_exists"):
             raise error  # this holds for all attempts
-        error._outlasted = self.request.total and code == "unavailable" and time.monotonic() >= self._node_is_late
+        error._outlasted = self.request.total and code in ("unavailable", "overloaded") and time.monotonic() >= self._node_is_late
         if error._outlasted:
             raise error  # another attempt would compute the same, in no more time
         self._after, self.failure = answer.retry_after(), error
@@ -197,6 +197,8 @@ class _Call:
     def error(self, answer: _Answer, problem: Dict[str, Any]) -> Error:
         """The error that an answer with this problem stands for."""
         code = problem.get("code", _TRY_AGAIN.get(answer.status, ""))
+        if code == "misfits":
+            return self._misfits_error(problem)
         failed = problem.get("failed", [])
         kind = LockLostError if any("lock" in f or "lock_b64" in f for f in failed) else _ERRORS.get(code)
         if any(f.get("code") == "not_json" for f in failed):
@@ -210,7 +212,7 @@ class _Call:
             detail = "this is the peer port of a node: use its --http address"
         if self._prefix:
             detail = self._without_prefix(detail, code, failed)
-        error = self._misfits_error(problem) if code == "misfits" else kind(f"{self.request.op}: {detail}")
+        error = kind(f"{self.request.op}: {detail}")
         error.code, error.replayed = code, answer.replayed
         error._where = problem.get("where", "")
         if isinstance(error, KeyReusedError):
@@ -226,6 +228,8 @@ class _Call:
         return error
 
     def _misfits_error(self, problem: Dict[str, Any]) -> Error:
+        if not (_from_json(problem.get("misfits", {}), "key") or b"").startswith(self._prefix):  # Only a shared index can reach it.
+            return _beyond_prefix(self.request.op)
         misfits = _Misfits(self.request.op, self._prefix)
         misfits.add(problem)
         return misfits.error()

@@ -12,6 +12,7 @@ from ._errors import InvalidRequestError
 from ._fields import Operand, _json_array, _operand, _require_list
 from ._index_names import _check_index_name
 from ._indexes import _IndexClient, _request_page
+from ._misfits import _beyond_prefix
 
 _LONGEST_TEXT_BOUND = 256  # Nodes refuse a longer start or end for a field of type text.
 
@@ -65,8 +66,7 @@ class _IndexRange:
     def _check_prefix(self, prefix: bytes) -> None:
         """Refuses an index that reaches beyond the client's prefix. Its pages, cursors and totals would contain other keys."""
         if not prefix.startswith(self._client._prefix):
-            remedy = "create the index with this client, or use the client that with_prefix was called on"
-            raise InvalidRequestError(f"{self._op}: the index reaches beyond the client's prefix: {remedy}")
+            raise _beyond_prefix(self._op)
 
     def _check_equal_times(self, stored: str, deadline: float) -> None:
         """Checks that each datetime in equal meets a field of type time. It asks for an empty range there, which reads no record."""

@@ -42,9 +42,12 @@ class _Listing:
         for name, bound in (("start", start), ("end", end)):
             if key := _bytes(bound, name):
                 keys[name] = client._prefix + key
+        self._filter = _filter_members(where, on_misfits)
+        if self._filter and client._prefix and keys["prefix"] == client._prefix:
+            keys.setdefault("start", client._prefix + b"\0")  # The key that is the prefix alone must not count as a misfit.
         params = {**keys, "keys_only": bool(keys_only), "reverse": bool(reverse), "consistency": "snapshot" if snapshot else ""}
         self._params: Dict[str, Any] = {name: value for name, value in params.items() if value}  # Only keys are bytes.
-        self._filter = _filter_members(where, on_misfits)
+        self._misfits_fail = on_misfits == "fail"
         self._client, self._prefix, self._reverse, self._snapshot = client, prefix, reverse, snapshot
         self._op = _quoted("list", prefix)
         self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
@@ -56,6 +59,8 @@ class _Listing:
         self._params["limit"] = int(min(self._wanted, _LARGEST_PAGE if self._snapshot else _PAGE))
         page = self._request_page(timeout)
         self.misfits.add(page)
+        if self._misfits_fail and "misfits" in page:  # Only a stream has them then.
+            raise self.misfits.error()
         items = list(self._items(page))
         if len(items) > self._wanted:
             del items[int(self._wanted) :]
@@ -82,7 +87,9 @@ class _Listing:
 
     def _stream(self, timeout: Optional[Seconds]) -> Dict[str, Any]:
         """Returns the whole listing as one page, by one request."""
-        params = {name: value for name, value in self._params.items() if name != "limit"}
+        limited = "where" in self._filter and self._wanted <= _LARGEST_PAGE  # Even a small page may be short then.
+        params = {name: value for name, value in self._params.items() if name != "limit" or limited}
+        self._filter.pop("on_misfits", None)  # A node could fail a stream only by cutting it, without a reason.
         answer = self._request(params, {"Accept": "application/x-ndjson"}, timeout)
         lines = [_Answer(answer.status, answer.headers, line).json() for line in answer.body.splitlines()]
         last = lines.pop() if lines else {}

@@ -6,9 +6,15 @@ import warnings
 from typing import Any, Mapping
 
 from ._encoding import _short
-from ._errors import MisfitWarning, MisfitsError
+from ._errors import InvalidRequestError, MisfitWarning, MisfitsError
 
 _MOST_MISFITS = 1000  # Nodes stop counting there.
+
+
+def _beyond_prefix(op: str) -> InvalidRequestError:
+    """Returns the error for an index whose records or misfits may lie outside the client's prefix."""
+    remedy = "create the index with this client, or use the client that with_prefix was called on"
+    return InvalidRequestError(f"{op}: the index reaches beyond the client's prefix: {remedy}")
 
 
 class _Misfits:
