@@ -84,6 +84,15 @@ func integer[T ~int | ~int64 | ~uint64](d *decoder, low, high int64) (T, error) 
 	return T(n), err
 }
 
+// either parses a string that must be one of two words.
+func either[T ~string](d *decoder, a, b T) (T, error) {
+	text, err := d.wholeText()
+	if word := T(text); err != nil || word == a || word == b {
+		return word, err
+	}
+	return "", d.ErrorAt("must be " + string(a) + " or " + string(b))
+}
+
 // duration parses a Go duration and rounds it up to milliseconds. detail is the error for any other text.
 func (d *decoder) duration(low, high time.Duration, detail string) (time.Duration, error) {
 	text, err := d.Word()

@@ -189,10 +189,4 @@ func (d *decoder) operands(limit int, rule string) (values []json.RawMessage, _ 
 	return values, err
 }
 
-func (d *decoder) onMisfits() (OnMisfits, error) {
-	text, err := d.wholeText()
-	if value := OnMisfits(text); err != nil || value == MisfitsFail || value == MisfitsReport {
-		return value, err
-	}
-	return "", d.ErrorAt("must be fail or report")
-}
+func (d *decoder) onMisfits() (OnMisfits, error) { return either(d, MisfitsFail, MisfitsReport) }

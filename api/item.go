@@ -125,15 +125,13 @@ type StreamLine struct {
 func (l *StreamLine) UnmarshalJSON(b []byte) error {
 	var w struct {
 		wireItem
-		End     bool    `json:"end"`
-		Count   int     `json:"count"`
-		Misfits Misfits `json:"misfits"`
+		StreamEnd
 	}
 	if err := json.Unmarshal(b, &w); err != nil {
 		return err
 	}
 	if w.End {
-		*l = StreamLine{End: &StreamEnd{End: true, Count: w.Count, Misfits: w.Misfits}}
+		*l = StreamLine{End: new(w.StreamEnd)}
 		return nil
 	}
 	item, err := w.item()

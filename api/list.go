@@ -106,7 +106,7 @@ func (d *decoder) listMember(name string, r *ListRequest) (err error) {
 	case "keys_only":
 		r.KeysOnly, err = d.Bool()
 	case "consistency":
-		r.Consistency, err = d.listConsistency()
+		r.Consistency, err = either(d, Linearizable, Snapshot)
 	case "limit":
 		r.Limit, err = integer[int](d, 1, MaxListLimit)
 	case "cursor":
@@ -119,14 +119,6 @@ func (d *decoder) listMember(name string, r *ListRequest) (err error) {
 		r.OnMisfits, err = d.onMisfits()
 	}
 	return err
-}
-
-func (d *decoder) listConsistency() (Consistency, error) {
-	text, err := d.wholeText()
-	if value := Consistency(text); err != nil || value == Linearizable || value == Snapshot {
-		return value, err
-	}
-	return "", d.ErrorAt("must be linearizable or snapshot")
 }
 
 // keyText parses a key, a prefix or a bound. It may be empty.
