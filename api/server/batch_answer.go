@@ -131,7 +131,7 @@ func (a *batchAnswer) sendJSON(detach, last bool) error {
 	case !lines:
 		text = append(text, "]}\n"...)
 	case last:
-		text = appendEnd(text, a.count)
+		text = appendEnd(text, a.count, api.Misfits{})
 	}
 	*a.buf = text
 	a.begin(last, values.length(text))

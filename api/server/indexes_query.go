@@ -48,16 +48,7 @@ func (h *indexHandler) query(c *echo.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel, err := h.cfg.withOwnTimeout(c, cmp.Or(q.Timeout, h.cfg.RequestTimeout))
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	memory.Context = ctx
-	err = h.answerQuery(c, memory, name, &q)
-	if errors.Is(err, errIndexDropped) { // the name may belong to a new index
-		err = h.answerQuery(c, memory, name, &q)
-	}
+	err = h.cfg.answerWithin(c, memory, cmp.Or(q.Timeout, h.cfg.RequestTimeout), func() error { return h.answerQuery(c, memory, name, &q) })
 	return queryError(name, err)
 }
 
@@ -76,15 +67,21 @@ func readRequest[T any](c *echo.Context, b *bodies, claim *budget.Claim, decode 
 	return decode(body)
 }
 
-// withOwnTimeout returns the context of a request whose body has set its timeout. Its header may shorten that.
-func (c *Config) withOwnTimeout(e *echo.Context, timeout time.Duration) (context.Context, context.CancelFunc, error) {
+// answerWithin calls answer for a query or a total, with the timeout from its body. Its header may shorten that. It sets the context of
+// memory. After errIndexDropped it calls answer once more, because the name may belong to a new index.
+func (c *Config) answerWithin(e *echo.Context, memory *budget.Context, timeout time.Duration, answer func() error) error {
 	timeout, err := shortenTimeout(e.Request().Header, timeout)
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
 	c.allowTimeout(e, timeout)
 	ctx, cancel := context.WithTimeout(e.Request().Context(), timeout)
-	return ctx, cancel, nil
+	defer cancel()
+	memory.Context = ctx
+	if err := answer(); !errors.Is(err, errIndexDropped) {
+		return err
+	}
+	return answer()
 }
 
 // errIndexDropped is returned when the index of a query turns out to be dropped after this node has found it.

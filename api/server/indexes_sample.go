@@ -35,7 +35,8 @@ func (h *indexHandler) checkSpelling(ctx context.Context, d *fieldindex.Definiti
 	ctx, cancel := context.WithTimeout(ctx, h.cfg.RequestTimeout/2)
 	defer cancel()
 	s := sample{read: h.store.List, rest: listing.List{Prefix: d.Prefix, Start: d.Prefix, End: prefixEnd(string(d.Prefix))}}
-	s.memory.Context, s.memory.Claim.Pool = ctx, h.bodies.memory.Clients
+	s.memory.Context = ctx
+	s.memory.Claim.Pool = h.bodies.memory.Clients
 	defer s.memory.Claim.Release()
 	s.unseen = slices.DeleteFunc(slices.Clone(fields), func(f api.IndexField) bool { return f.Optional })
 	if !s.readEnd(false) || !s.readEnd(true) || len(s.unseen) == 0 || s.records < minSample {

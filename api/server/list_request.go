@@ -24,7 +24,8 @@ func parseListing(rawQuery string, stream bool) (*listRequest, error) {
 	l := &listRequest{cursor: cursor{keysOnly: q.flag(api.QueryKeysOnly), reverse: q.flag(api.QueryReverse)}, timeout: q.timeout(0)}
 	l.limit = q.count(api.QueryLimit, 0, 1, api.MaxListLimit)
 	l.prefix, l.start, l.end, l.delimiter = q.key(api.QueryPrefix), q.key(api.QueryStart), q.key(api.QueryEnd), q.key(api.QueryDelimiter)
-	if l.snapshot = q.consistency(api.Snapshot) == api.Snapshot; q.err != nil {
+	l.snapshot = q.consistency(api.Snapshot) == api.Snapshot
+	if q.err != nil {
 		return nil, q.err
 	}
 	return l, l.complete(q.get, stream, invalidParam)

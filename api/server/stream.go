@@ -61,7 +61,7 @@ func (h *listHandler) streamPages(c *echo.Context, l *listRequest, long *longReq
 		items, values := detachItems(res.Items, l.keysOnly)
 		*buf = appendLines((*buf)[:0], items, l.keysOnly)
 		if last {
-			*buf = appendListingEnd(*buf, count, l.misfits)
+			*buf = appendEnd(*buf, count, l.misfits)
 		}
 		long.allowWrite(h.cfg.WriteTimeout)
 		l.memory.Claim.Set(values.memory(*buf))
@@ -107,9 +107,7 @@ func appendLines(dst []byte, items []keys.Item, keysOnly bool) []byte {
 	return dst
 }
 
-func appendEnd(dst []byte, count int) []byte { return appendListingEnd(dst, count, api.Misfits{}) }
-
-func appendListingEnd(dst []byte, count int, misfits api.Misfits) []byte {
+func appendEnd(dst []byte, count int, misfits api.Misfits) []byte {
 	dst = append(dst, `{"end":true,"count":`...)
 	dst = strconv.AppendInt(dst, int64(count), 10)
 	return append(appendMisfits(dst, misfits), "}\n"...)

@@ -34,17 +34,8 @@ func (h *totalsHandler) total(c *echo.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel, err := h.cfg.withOwnTimeout(c, cmp.Or(r.Timeout, api.MaxTimeout))
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	memory.Context = ctx
-	traffic.Of(ctx).Waited(traffic.ByDesign)
-	err = h.answer(c, memory, &r)
-	if errors.Is(err, errIndexDropped) { // the name may belong to a new index
-		err = h.answer(c, memory, &r)
-	}
+	traffic.Of(c.Request().Context()).Waited(traffic.ByDesign)
+	err = h.cfg.answerWithin(c, memory, cmp.Or(r.Timeout, api.MaxTimeout), func() error { return h.answer(c, memory, &r) })
 	return queryError(r.Index, err)
 }
 
@@ -116,7 +107,7 @@ func (h *totalsHandler) selectByIndex(ctx context.Context, sender *api.Token, r 
 	return err
 }
 
-// compute waits for admission, and computes a total. That has turns of its own, so it leaves its place to other requests at once.
+// compute waits for admission, and computes a total. Totals have their own queue, so it gives up its place in admission at once.
 func (h *totalsHandler) compute(memory *budget.Context, req totaling.Request) (table *totals.Table, _ error) {
 	err := admitted(memory, admission.Total, traffic.Keys{Pages: 1}, func() error {
 		traffic.Of(memory).Release()

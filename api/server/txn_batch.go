@@ -216,7 +216,7 @@ func (h *txnBatchHandler) send(c *echo.Context, claim *budget.Claim, part []*bat
 		t.text = nil
 	}
 	if last {
-		*buf = appendEnd(*buf, count)
+		*buf = appendEnd(*buf, count, api.Misfits{})
 	}
 	defer evictIfSlow(c, claim)() // claim has more than budget.Small while a transaction is left
 	w := responseOf(c)
