@@ -61,13 +61,9 @@ var errFolded = &api.InvalidError{Where: "item", Detail: "stands for all keys th
 //
 // Errors: *Error; ErrInvalid for a bound that lacks the prefix, or a Start above End; ErrMisfits.
 func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, error] {
-	return func(yield func(Item, error) bool) {
-		var misfits api.Misfits
-		defer c.reportMisfits(&misfits)
-		if err := c.list(ctx, &opts, &misfits, yield); err != nil {
-			yield(Item{}, err)
-		}
-	}
+	return c.iterate(func(misfits *api.Misfits, yield func(Item, error) bool) error {
+		return c.list(ctx, &opts, misfits, yield)
+	})
 }
 
 // list yields the items of List, and adds up the misfits of its pages.
@@ -82,7 +78,8 @@ func (c *Client) list(ctx context.Context, opts *ListOptions, misfits *api.Misfi
 			return c.listStream(ctx, opts, misfits, yield)
 		}
 		for _, item := range page.items {
-			if left--; !yield(item, nil) || left == 0 {
+			left--
+			if !yield(item, nil) || left == 0 {
 				return nil
 			}
 		}
@@ -115,7 +112,7 @@ func (c *Client) listPage(ctx context.Context, opts *ListOptions, left int, curs
 		cl.minTimeout = c.cfg.WriteTimeout
 	}
 	page, err := fetchPage(ctx, c, cl)
-	if err != nil && opts.isFiltered() {
+	if opts.isFiltered() {
 		err = explainOldNode(err)
 	}
 	if err != nil {
@@ -137,17 +134,8 @@ func (o *ListOptions) within(space keySpace) ListOptions {
 	return full
 }
 
-// listed converts a page. Error: *Error.
+// listed converts a page. Its items and its folded keys come in the order of the listing. Error: *Error.
 func (o *ListOptions) listed(page *api.ListPage, space keySpace) (listedPage, error) {
-	items, err := o.items(page, space)
-	if err != nil {
-		return listedPage{}, err
-	}
-	return listedPage{items, page.NextCursor, space.misfits(page.Misfits)}, nil
-}
-
-// items returns the items and the folded keys of a page in the order of the listing. Error: *Error.
-func (o *ListOptions) items(page *api.ListPage, space keySpace) ([]Item, error) {
 	items := make([]Item, 0, len(page.Items)+len(page.Prefixes)+len(page.PrefixesB64))
 	for i := range page.Items {
 		it := &page.Items[i]
@@ -155,26 +143,25 @@ func (o *ListOptions) items(page *api.ListPage, space keySpace) ([]Item, error) 
 			items = append(items, o.item(key, it))
 		}
 	}
-	if len(page.Prefixes)+len(page.PrefixesB64) == 0 {
-		return items, nil
-	}
 	for _, prefix := range page.Prefixes {
 		items = append(items, Item{Key: space.short([]byte(prefix)), Folded: true})
 	}
 	for _, text := range page.PrefixesB64 {
 		prefix, err := base64.StdEncoding.DecodeString(text)
 		if err != nil {
-			return nil, &Error{Op: "list", Err: fmt.Errorf("%w: prefixes_b64: %w", errMalformed, err)}
+			return listedPage{}, &Error{Op: "list", Err: fmt.Errorf("%w: prefixes_b64: %w", errMalformed, err)}
 		}
 		items = append(items, Item{Key: space.short(prefix), Folded: true})
 	}
-	slices.SortFunc(items, func(a, b Item) int {
-		if o.Reverse {
-			a, b = b, a
-		}
-		return strings.Compare(a.Key, b.Key)
-	})
-	return items, nil
+	if len(page.Prefixes)+len(page.PrefixesB64) > 0 {
+		slices.SortFunc(items, func(a, b Item) int {
+			if o.Reverse {
+				a, b = b, a
+			}
+			return strings.Compare(a.Key, b.Key)
+		})
+	}
+	return listedPage{items, page.NextCursor, space.misfits(page.Misfits)}, nil
 }
 
 // item converts an item of the HTTP API. The result shares its value.

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"iter"
 	"log/slog"
 	"sync"
 	"time"
@@ -8,10 +9,22 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// reportMisfits calls Config.OnMisfits if there are any. It takes a pointer, so that an iterator can defer it.
-func (c *Client) reportMisfits(m *api.Misfits) {
+// reportMisfits calls Config.OnMisfits if there are any.
+func (c *Client) reportMisfits(m api.Misfits) {
 	if m.Count > 0 {
-		c.cfg.OnMisfits(*m)
+		c.cfg.OnMisfits(m)
+	}
+}
+
+// iterate returns the iterator of a listing or a query. read yields the items, and adds up the misfits of their pages. Its error becomes
+// the last element. The misfits are reported when the loop ends in any way.
+func (c *Client) iterate(read func(misfits *api.Misfits, yield func(Item, error) bool) error) iter.Seq2[Item, error] {
+	return func(yield func(Item, error) bool) {
+		var misfits api.Misfits
+		defer func() { c.reportMisfits(misfits) }()
+		if err := read(&misfits, yield); err != nil {
+			yield(Item{}, err)
+		}
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 type selection struct {
 	equal      []any
 	start, end any
+	continued  bool // the request has a cursor, so an earlier one has checked equal
 }
 
 // encode returns the query for the range. Error: ErrInvalid.
@@ -64,15 +65,29 @@ func asTime(v any) (time.Time, bool) {
 	return t, ok
 }
 
+// ask calls read with the stored name of an index, as atIndex does. read sends the request for the range, and returns both forms of the
+// prefix in the response. Errors: those of a query.
+func (s selection) ask(ctx context.Context, c *Client, op, index string, read func(stored string) (prefix, b64 string, _ error)) error {
+	return c.atIndex(index, func(stored string) error {
+		if err := s.checkEqualTimes(ctx, c, op, stored); err != nil {
+			return err
+		}
+		prefix, b64, err := read(stored)
+		if err != nil {
+			return s.explain(op, err)
+		}
+		return c.space.checkIndexPrefix(op, index, prefix, b64)
+	})
+}
+
 // checkEqualTimes checks that each time in equal meets a field of type time. It asks for an empty range there, which reads no record.
-// encoded has the JSON of equal. Errors: those of a query.
-func (s selection) checkEqualTimes(ctx context.Context, c *Client, op, index string, encoded []json.RawMessage) error {
+// Errors: those of a query.
+func (s selection) checkEqualTimes(ctx context.Context, c *Client, op, index string) error {
 	for i, v := range s.equal {
-		t, ok := asTime(v)
-		if !ok {
+		if _, isTime := asTime(v); !isTime || s.continued {
 			continue
 		}
-		empty := api.IndexQuery{Equal: encoded[:i], Start: timeBound(t), End: timeBound(t), Limit: 1}
+		empty, _ := selection{equal: s.equal[:i], start: v, end: v}.encode() // the caller has encoded these values before
 		_, err := post[itemPage](ctx, c, &call{op: op, timed: true, waitsOut: api.CodeIndexBuilding}, queryTarget(index), empty)
 		if isRefusedAt(err, "/start") {
 			return noTimeField(op, fmt.Sprintf("Equal[%d]", i), i)

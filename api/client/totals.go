@@ -48,7 +48,7 @@ type TotalsOptions struct {
 // context.DeadlineExceeded, if the time is up; ErrUpgradePending if a node is too old; with Index, those of QueryPage.
 func (c *Client) Totals(ctx context.Context, opts TotalsOptions) (Totals, error) {
 	totals, err := c.totals(ctx, "totals", &opts)
-	c.reportMisfits(&totals.Misfits)
+	c.reportMisfits(totals.Misfits)
 	return totals, err
 }
 
@@ -66,7 +66,11 @@ func (c *Client) totals(ctx context.Context, op string, opts *TotalsOptions) (_ 
 	if opts.Index == "" {
 		answer, err = c.postTotals(ctx, op, r)
 	} else {
-		answer, err = c.totalsByIndex(ctx, op, selection{opts.Equal, opts.Start, opts.End}, r)
+		err = opts.selection().ask(ctx, c, op, opts.Index, func(stored string) (prefix, prefixB64 string, err error) {
+			r.Index = stored
+			answer, err = c.postTotals(ctx, op, r)
+			return answer.Prefix, answer.PrefixB64, err
+		})
 	}
 	if err != nil {
 		return Totals{}, err
@@ -78,19 +82,8 @@ func (c *Client) totals(ctx context.Context, op string, opts *TotalsOptions) (_ 
 	return Totals{Groups: groups, Scanned: answer.Scanned, Misfits: c.space.misfits(answer.Misfits)}, nil
 }
 
-func (c *Client) totalsByIndex(ctx context.Context, op string, selected selection, r api.TotalsRequest) (answer api.Totals, err error) {
-	name := r.Index
-	err = c.atIndex(name, func(stored string) (err error) {
-		if err := selected.checkEqualTimes(ctx, c, op, stored, r.Equal); err != nil {
-			return err
-		}
-		r.Index = stored
-		if answer, err = c.postTotals(ctx, op, r); err != nil {
-			return selected.explain(op, err)
-		}
-		return c.space.checkIndexPrefix(op, name, answer.Prefix, answer.PrefixB64)
-	})
-	return answer, err
+func (o *TotalsOptions) selection() selection {
+	return selection{equal: o.Equal, start: o.Start, end: o.End}
 }
 
 // postTotals gives each attempt all the time that a node may take. Pings notice a node that hangs meanwhile.
@@ -144,7 +137,7 @@ func (o *TotalsOptions) indexRange() (api.TotalsRequest, error) {
 	if o.Prefix != "" {
 		return api.TotalsRequest{}, &api.InvalidError{Where: "Prefix", Detail: "cannot be combined with Index, which has its own prefix"}
 	}
-	q, err := selection{o.Equal, o.Start, o.End}.encode()
+	q, err := o.selection().encode()
 	return api.TotalsRequest{Index: o.Index, Equal: q.Equal, Start: q.Start, End: q.End}, cmp.Or(checkIndexName(o.Index), err)
 }
 
