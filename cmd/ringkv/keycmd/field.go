@@ -68,8 +68,8 @@ func bound(t fieldindex.Type, text string) json.RawMessage {
 }
 
 // anyBound returns a bound for package client, in which only an untyped nil means none.
-func anyBound(value json.RawMessage) any {
-	if value == nil {
+func anyBound[T string | json.RawMessage](value T) any {
+	if len(value) == 0 {
 		return nil
 	}
 	return value

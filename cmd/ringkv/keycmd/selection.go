@@ -3,6 +3,7 @@ package keycmd
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -77,14 +78,15 @@ func (a *app) convertSelection(cmd *cobra.Command, s *selection, definition *api
 	q := fieldindex.Query{Start: bound(last, s.start), End: bound(last, s.end)}
 	for i, text := range s.equal {
 		value := operand(x.Fields[i].Type, text)
-		q.Equal, equal = append(q.Equal, value), append(equal, value)
+		q.Equal = append(q.Equal, value)
+		equal = append(equal, value)
 	}
 	a.warnOfSkippedField(x.Fields[len(s.equal):], cmp.Or(s.start, s.end))
 	low, high, err := x.Bounds(q)
 	if err == nil && string(low) > string(high) {
 		err = cli.UsageError(cmd, errors.New("--start is invalid: "+command.StartAboveEnd))
 	}
-	return equal, anyBound(q.Start), anyBound(q.End), err
+	return equal, anyBound[json.RawMessage](q.Start), anyBound[json.RawMessage](q.End), err
 }
 
 // warnOfSkippedField tells of a bound that looks like a time, but is compared with a text field before a time field. rest begins with the

@@ -127,12 +127,7 @@ func (a *app) totals(cmd *cobra.Command, prefix string, where []client.Filter, f
 // selectTotals sets Equal, Start and End.
 func (a *app) selectTotals(ctx context.Context, cmd *cobra.Command, c *client.Client, s *selection, opts *client.TotalsOptions) error {
 	if opts.Index == "" || s.isEmpty() {
-		if s.start != "" {
-			opts.Start = s.start
-		}
-		if s.end != "" {
-			opts.End = s.end
-		}
+		opts.Start, opts.End = anyBound(s.start), anyBound(s.end)
 		return nil
 	}
 	x, err := findIndex(ctx, c, opts.Index)

@@ -16,40 +16,6 @@ import (
 	"github.com/ringkv/ringkv/internal/fieldindex"
 )
 
-// totalsColumn is a column of the table and of the CSV.
-type totalsColumn struct {
-	measure string           // "count", "sum", "min" or "max"; "" for a field of --group-by
-	field   fieldindex.Field // zero for the count of records
-	value   func(*api.TotalsGroup) json.RawMessage
-}
-
-func (f *totalsFlags) columns() (columns []totalsColumn) {
-	add := func(measure string, field fieldindex.Field, value func(*api.TotalsGroup) json.RawMessage) {
-		columns = append(columns, totalsColumn{measure, field, value})
-	}
-	for i, field := range f.groupBy {
-		add("", field, func(g *api.TotalsGroup) json.RawMessage { return g.By[i] })
-	}
-	add("count", fieldindex.Field{}, func(g *api.TotalsGroup) json.RawMessage { return strconv.AppendInt(nil, g.Count, 10) })
-	for i, field := range f.of {
-		add("count", field, func(g *api.TotalsGroup) json.RawMessage { return strconv.AppendInt(nil, g.Of[i].Count, 10) })
-		if field.Type.IsNumeric() {
-			add("sum", field, func(g *api.TotalsGroup) json.RawMessage { return g.Of[i].Sum })
-		}
-		add("min", field, func(g *api.TotalsGroup) json.RawMessage { return g.Of[i].Min })
-		add("max", field, func(g *api.TotalsGroup) json.RawMessage { return g.Of[i].Max })
-	}
-	return columns
-}
-
-// title is the header of the column: /seller, count or sum(/total).
-func (c totalsColumn) title() string {
-	if c.measure == "" || c.field.Pointer == "" {
-		return c.measure + c.field.Pointer
-	}
-	return c.measure + "(" + c.field.Pointer + ")"
-}
-
 // wireTotals returns a result as the HTTP API has it. All three outputs spell their values in that way.
 func wireTotals(result *client.Totals, of []fieldindex.Field) *api.Totals {
 	wire := &api.Totals{Groups: []api.TotalsGroup{}, Scanned: result.Scanned, Misfits: result.Misfits}
@@ -80,24 +46,47 @@ func wireValue(value any) json.RawMessage {
 }
 
 func (a *app) printTotals(result *api.Totals, f *totalsFlags) error {
-	if f.csv {
-		return a.Printf("%s", totalsCSV(result.Groups, f.columns(), a.csvLineEnd()))
+	rows := [][]json.RawMessage{f.header()}
+	for _, g := range result.Groups {
+		rows = append(rows, totalsRow(&g))
 	}
-	return a.PrintResult(result, "%s", totalsTable(result.Groups, f.columns()))
+	if f.csv {
+		return a.Printf("%s", f.totalsCSV(rows, a.csvLineEnd()))
+	}
+	return a.PrintResult(result, "%s", cli.Table("", rows, tableLine))
 }
 
-func totalsTable(groups []api.TotalsGroup, columns []totalsColumn) string {
-	line := func(cell func(totalsColumn) string) string {
-		var cells []string
-		for _, c := range columns {
-			cells = append(cells, cell(c))
-		}
-		return strings.Join(cells, "\t")
+// header returns the titles of the columns of totalsRow, such as /seller, count and sum(/total), as JSON strings.
+func (f *totalsFlags) header() (titles []json.RawMessage) {
+	for _, field := range f.groupBy {
+		titles = append(titles, wireValue(field.Pointer))
 	}
-	header := line(func(c totalsColumn) string { return plain(c.title()) })
-	return cli.Table(header+"\n", groups, func(g *api.TotalsGroup) string {
-		return line(func(c totalsColumn) string { return tableCell(c.value(g)) })
-	})
+	titles = append(titles, wireValue("count"))
+	for _, field := range f.of {
+		for _, measure := range []string{"count", "sum", "min", "max"} {
+			if measure != "sum" || field.Type.IsNumeric() {
+				titles = append(titles, wireValue(measure+"("+field.Pointer+")"))
+			}
+		}
+	}
+	return titles
+}
+
+// totalsRow returns the cells of a group. A field whose type has no sum has no cell for it.
+func totalsRow(g *api.TotalsGroup) []json.RawMessage {
+	cells := append(slices.Clone(g.By), wireValue(g.Count))
+	for _, t := range g.Of {
+		cells = append(cells, wireValue(t.Count), t.Sum, t.Min, t.Max)
+	}
+	return slices.DeleteFunc(cells, func(cell json.RawMessage) bool { return cell == nil })
+}
+
+func tableLine(row *[]json.RawMessage) string {
+	var cells []string
+	for _, value := range *row {
+		cells = append(cells, tableCell(value))
+	}
+	return strings.Join(cells, "\t")
 }
 
 // tableCell shows a JSON value. It quotes the texts that would look like null or like another text.
@@ -112,24 +101,22 @@ func tableCell(value json.RawMessage) string {
 	return plain(text)
 }
 
-func totalsCSV(groups []api.TotalsGroup, columns []totalsColumn, lineEnd string) (csv []byte) {
-	// A spreadsheet that does not split at commas takes a row that begins with a minus for a formula, together with the texts that follow.
-	// A number gets no apostrophe, so the count of records then goes first.
-	if columns[0].field.Type.IsNumeric() && slices.ContainsFunc(columns, func(c totalsColumn) bool { return c.field.Type == fieldindex.Text }) {
-		count := slices.IndexFunc(columns, func(c totalsColumn) bool { return c.measure == "count" })
-		columns = slices.Concat(columns[count:count+1], columns[:count], columns[count+1:])
+// totalsCSV returns the rows as CSV. A spreadsheet that does not split at commas takes a row that begins with a minus for a formula,
+// together with the texts that follow. A number gets no apostrophe, so the count of records goes first if a row could begin so.
+func (f *totalsFlags) totalsCSV(rows [][]json.RawMessage, lineEnd string) (csv []byte) {
+	isText := func(field fieldindex.Field) bool { return field.Type == fieldindex.Text }
+	first := 0
+	if len(f.groupBy) > 0 && f.groupBy[0].Type.IsNumeric() && slices.ContainsFunc(slices.Concat(f.groupBy, f.of), isText) {
+		first = len(f.groupBy)
 	}
-	csv = output.AppendTextCell(csv, columns[0].title())
-	for _, c := range columns[1:] {
-		csv = output.AppendTextCell(append(csv, ','), c.title())
-	}
-	for i := range groups {
-		csv = appendTotalsCell(append(csv, lineEnd...), columns[0].value(&groups[i]), output.AppendTextCell)
-		for _, c := range columns[1:] {
-			csv = appendTotalsCell(append(csv, ','), c.value(&groups[i]), output.AppendFieldCell)
+	for _, row := range rows {
+		csv = appendTotalsCell(csv, row[first], output.AppendTextCell)
+		for _, value := range slices.Concat(row[:first], row[first+1:]) {
+			csv = appendTotalsCell(append(csv, ','), value, output.AppendFieldCell)
 		}
+		csv = append(csv, lineEnd...)
 	}
-	return append(csv, lineEnd...)
+	return csv
 }
 
 // appendTotalsCell appends a JSON value. Null is empty.

@@ -22,7 +22,7 @@ type fieldTests struct {
 	fieldindex.Field           // Type is "" if no flag has one
 	in               []*string // nil stands for --where-null
 	start, end       string    // "" for no bound
-	exists           *bool
+	present, absent  bool      // whether FIELD! and !FIELD were given
 }
 
 // add parses one value of --where. The first =, < or > ends the field, so a value may contain any character.
@@ -91,10 +91,11 @@ func (w *whereFlags) addPresence(text string) error {
 	if err != nil {
 		return err
 	}
-	if t.exists != nil && *t.exists != present {
+	t.present = t.present || present
+	t.absent = t.absent || absent
+	if t.present && t.absent {
 		return errors.New("a field cannot be both present and absent: leave one condition out")
 	}
-	t.exists = &present
 	return nil
 }
 
@@ -129,11 +130,23 @@ func (w *whereFlags) of(short string) (*fieldTests, error) {
 // filters converts the values to the types of their fields. It checks them as a node does, so that its errors can name the flags.
 func (w whereFlags) filters() (all []client.Filter, _ error) {
 	for _, t := range w {
-		f := t.typed()
-		if err := cmp.Or(t.checkValues(f), t.checkRange(f)); err != nil {
+		f := fieldindex.Field{Pointer: t.Pointer, Type: cmp.Or(t.Type, fieldindex.Text)}
+		values, valuesErr := t.values(f)
+		if err := cmp.Or(valuesErr, t.checkRange(f)); err != nil {
 			return nil, err
 		}
-		all = append(all, t.filters(f)...)
+		if len(values) > 0 {
+			all = append(all, client.In(shortForm(f), values...))
+		}
+		if t.hasRange() {
+			all = append(all, client.Between(shortForm(f), anyBound(bound(f.Type, t.start)), anyBound(bound(f.Type, t.end))))
+		}
+		if t.present {
+			all = append(all, client.Exists(shortForm(f)))
+		}
+		if t.absent {
+			all = append(all, client.Absent(shortForm(f)))
+		}
 	}
 	if len(all) > api.MaxFilters {
 		const text = "--where has %d conditions, and the limit is %d: leave some out. The values of one field count once, and so does its range"
@@ -142,23 +155,22 @@ func (w whereFlags) filters() (all []client.Filter, _ error) {
 	return all, nil
 }
 
-func (t *fieldTests) typed() fieldindex.Field {
-	return fieldindex.Field{Pointer: t.Pointer, Type: cmp.Or(t.Type, fieldindex.Text)}
-}
-
 func (t *fieldTests) hasRange() bool { return t.start != "" || t.end != "" }
 
-func (t *fieldTests) checkValues(f fieldindex.Field) error {
+// values converts and checks the alternatives.
+func (t *fieldTests) values(f fieldindex.Field) (values []any, _ error) {
 	if len(t.in) > api.MaxFilterValues {
 		const text = "--where has %d values for %s, and the limit is %d: use a range, or run the command several times"
-		return fmt.Errorf(text, len(t.in), plain(f.Pointer), api.MaxFilterValues)
+		return nil, fmt.Errorf(text, len(t.in), plain(f.Pointer), api.MaxFilterValues)
 	}
 	for _, text := range t.in {
-		if _, err := f.AppendOperand(nil, operand(f.Type, text), "a value of --where"); err != nil {
-			return err
+		value := operand(f.Type, text)
+		if _, err := f.AppendOperand(nil, value, "a value of --where"); err != nil {
+			return nil, err
 		}
+		values = append(values, value)
 	}
-	return nil
+	return values, nil
 }
 
 func (t *fieldTests) checkRange(f fieldindex.Field) error {
@@ -175,27 +187,6 @@ func (t *fieldTests) checkRange(f fieldindex.Field) error {
 			"exchange them, or give another type", plain(f.Pointer), f.Type)
 	}
 	return err
-}
-
-func (t *fieldTests) filters(f fieldindex.Field) (filters []client.Filter) {
-	short := shortForm(f)
-	if len(t.in) > 0 {
-		var values []any
-		for _, text := range t.in {
-			values = append(values, operand(f.Type, text))
-		}
-		filters = append(filters, client.In(short, values...))
-	}
-	if t.hasRange() {
-		filters = append(filters, client.Between(short, anyBound(bound(f.Type, t.start)), anyBound(bound(f.Type, t.end))))
-	}
-	switch {
-	case t.exists == nil:
-		return filters
-	case *t.exists:
-		return append(filters, client.Exists(short))
-	}
-	return append(filters, client.Absent(short))
 }
 
 // meantType returns the type that the bounds suggest, if the flags give none. As text, 9 is above 10, and two spellings of an instant differ.
