@@ -6530,11 +6530,12 @@ class _IndexRange:
     """The name of an index, with equal, start and end. Client.query documents them."""
 
     def __init__(
-        self, client: _IndexClient, op: str, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand],
+        self, client: _IndexClient, verb: str, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand],
     ) -> None:
         _check_index_name(name)
         _require_list(equal, "equal", '["s7"], with values for the leading fields')
-        self._client, self._op, self._name = client, op, name
+        self._client, self._name = client, name
+        self.op = _quoted(verb, name)  # Errors name the call in this way.
         values = [_index_operand(value, f"equal[{i}]") for i, value in enumerate(equal)]
         bounds = _given(start=start, end=end)
         self._members = {"equal": _json_array(values)} if values else {}
@@ -6562,14 +6563,14 @@ class _IndexRange:
     def _check_prefix(self, prefix: bytes) -> None:
         """Refuses an index that reaches beyond the client's prefix. Its pages, cursors and totals would contain other keys."""
         if not prefix.startswith(self._client._prefix):
-            raise _beyond_prefix(self._op)
+            raise _beyond_prefix(self.op)
 
     def _check_equal_times(self, stored: str, deadline: float) -> None:
         """Checks that each datetime in equal meets a field of type time. It asks for an empty range there, which reads no record."""
         for i, text in self._equal_times.items():
             empty_range = {"equal": json.dumps([None] * i), "start": text, "end": text}
             try:
-                _request_page(self._client, self._op, stored, empty_range, deadline - time.monotonic())
+                _request_page(self._client, self.op, stored, empty_range, deadline - time.monotonic())
             except InvalidRequestError as e:
                 if e._where in ("/equal", "/start"):
                     raise self._no_time_field(f"equal[{i}]", i, e) from None
@@ -6577,7 +6578,7 @@ class _IndexRange:
 
     def _no_time_field(self, what: str, field: int, refusal: InvalidRequestError) -> InvalidRequestError:
         error = InvalidRequestError(
-            f"{self._op}: {what} is a datetime, so field {field + 1} of the index must have the type time. A query cannot skip a field: "
+            f"{self.op}: {what} is a datetime, so field {field + 1} of the index must have the type time. A query cannot skip a field: "
             'equal needs a value for each field before the time. "ringkv index list" shows the fields. A field is text unless it was '
             'created as in "/created:time"'
         )
@@ -6714,8 +6715,8 @@ class _Query:
         misfits: bool, where: Sequence[Filter], on_misfits: OnMisfits, reverse: bool, limit: Optional[int], keys_only: bool,
         cursor: Optional[str],
     ) -> None:
-        _check_index_name(name)
-        self._client, self._op = client, _quoted("query", name)
+        self._range = _IndexRange(client, "query", name, equal, start, end)
+        self._client, self._op = client, self._range.op
         if cursor is not None and not isinstance(cursor, str):
             raise TypeError(f"cursor is of type {type(cursor).__name__}: pass the cursor that query_page has returned, a str")
         if limit is not None and (isinstance(limit, bool) or not isinstance(limit, int) or limit < 0):
@@ -6723,7 +6724,6 @@ class _Query:
         flags = {"misfits": misfits, "reverse": reverse, "keys_only": keys_only}
 
         # Only the first request has the range and the flags, because the cursor remembers them. Each request has the filter.
-        self._range = _IndexRange(client, self._op, name, equal, start, end)
         self._flags = {member: "true" for member, is_set in flags.items() if is_set}
         self._filter = _filter_members(where, on_misfits)
         self._stored_name = ""  # The first page sets it.
@@ -6768,7 +6768,7 @@ class _Query:
         try:
             return _request_page(self._client, self._op, self._stored_name, members, deadline - time.monotonic())
         except InvalidRequestError as e:
-            if e._where == "/cursor":  # which the caller has not given
+            if e._where == "/cursor":  # The caller has not given this cursor.
                 raise IndexNotFoundError(f"{self._op}: the index was dropped during the query") from None
             raise
 
@@ -6814,12 +6814,11 @@ def _field_value(value: Any, field: Dict[str, str]) -> Any:
     """Returns a value of a total as the program gets it. A time outside the years 1 to 9999 stays a str."""
     if value is None or field["type"] != "time":
         return value
-    found = re.fullmatch(r"((?!0000)\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:\.(\d+))?Z", value)
-    if not found:
+    seconds, _, fraction = value.removesuffix("Z").partition(".")
+    try:
+        return datetime.fromisoformat(f"{seconds}.{fraction[:6].ljust(6, '0')}+00:00")
+    except ValueError:
         return value
-    year, month, day, hour, minute, second = map(int, found.groups()[:6])
-    microsecond = int((found[7] or "").ljust(6, "0")[:6])
-    return datetime(year, month, day, hour, minute, second, microsecond, timezone.utc)
 
 
 def _field_total(total: Dict[str, Any], field: Dict[str, str]) -> FieldTotal:
@@ -6857,11 +6856,10 @@ class _Total:
         self._members.update(_json_texts(_bounds(self._client._prefix, prefix, *_strict_bounds(start, end))))
 
     def _select_index(self, index: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand]) -> None:
-        _check_index_name(index)
-        self._op = _quoted("totals of the index", index)
+        self._range = _IndexRange(self._client, "totals of the index", index, equal, start, end)
+        self._op = self._range.op
         if self._prefix:
             raise InvalidRequestError(f"{self._op}: an index has a prefix of its own: pass either prefix or index")
-        self._range = _IndexRange(self._client, self._op, index, equal, start, end)
 
     def limit(self, timeout: Optional[Seconds]) -> float:
         """Returns the seconds that the call may take. By default the nodes get their whole minute, even if the client's timeout is less."""

@@ -7,7 +7,7 @@ import time
 from datetime import datetime
 from typing import Any, Callable, Dict, Sequence, Tuple
 
-from ._encoding import _Omissible, _from_json, _given, _rfc3339
+from ._encoding import _Omissible, _from_json, _given, _quoted, _rfc3339
 from ._errors import InvalidRequestError
 from ._fields import Operand, _json_array, _operand, _require_list
 from ._index_names import _check_index_name
@@ -34,11 +34,12 @@ class _IndexRange:
     """The name of an index, with equal, start and end. Client.query documents them."""
 
     def __init__(
-        self, client: _IndexClient, op: str, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand],
+        self, client: _IndexClient, verb: str, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand],
     ) -> None:
         _check_index_name(name)
         _require_list(equal, "equal", '["s7"], with values for the leading fields')
-        self._client, self._op, self._name = client, op, name
+        self._client, self._name = client, name
+        self.op = _quoted(verb, name)  # Errors name the call in this way.
         values = [_index_operand(value, f"equal[{i}]") for i, value in enumerate(equal)]
         bounds = _given(start=start, end=end)
         self._members = {"equal": _json_array(values)} if values else {}
@@ -66,14 +67,14 @@ class _IndexRange:
     def _check_prefix(self, prefix: bytes) -> None:
         """Refuses an index that reaches beyond the client's prefix. Its pages, cursors and totals would contain other keys."""
         if not prefix.startswith(self._client._prefix):
-            raise _beyond_prefix(self._op)
+            raise _beyond_prefix(self.op)
 
     def _check_equal_times(self, stored: str, deadline: float) -> None:
         """Checks that each datetime in equal meets a field of type time. It asks for an empty range there, which reads no record."""
         for i, text in self._equal_times.items():
             empty_range = {"equal": json.dumps([None] * i), "start": text, "end": text}
             try:
-                _request_page(self._client, self._op, stored, empty_range, deadline - time.monotonic())
+                _request_page(self._client, self.op, stored, empty_range, deadline - time.monotonic())
             except InvalidRequestError as e:
                 if e._where in ("/equal", "/start"):
                     raise self._no_time_field(f"equal[{i}]", i, e) from None
@@ -81,7 +82,7 @@ class _IndexRange:
 
     def _no_time_field(self, what: str, field: int, refusal: InvalidRequestError) -> InvalidRequestError:
         error = InvalidRequestError(
-            f"{self._op}: {what} is a datetime, so field {field + 1} of the index must have the type time. A query cannot skip a field: "
+            f"{self.op}: {what} is a datetime, so field {field + 1} of the index must have the type time. A query cannot skip a field: "
             'equal needs a value for each field before the time. "ringkv index list" shows the fields. A field is text unless it was '
             'created as in "/created:time"'
         )

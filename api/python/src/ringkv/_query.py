@@ -9,12 +9,11 @@ import math
 import time
 from typing import Any, DefaultDict, Dict, List, Optional, Sequence, Tuple
 
-from ._encoding import Seconds, _Omissible, _bytes, _quoted
+from ._encoding import Seconds, _Omissible, _bytes
 from ._errors import IndexNotFoundError, InvalidRequestError
 from ._fields import Operand
 from ._filters import Filter, OnMisfits, _filter_members
 from ._hook import _hooked
-from ._index_names import _check_index_name
 from ._index_range import _IndexRange
 from ._indexes import _IndexClient, _request_page
 from ._listing import _LARGEST_PAGE, _PAGE, _page_items
@@ -50,8 +49,8 @@ class _Query:
         misfits: bool, where: Sequence[Filter], on_misfits: OnMisfits, reverse: bool, limit: Optional[int], keys_only: bool,
         cursor: Optional[str],
     ) -> None:
-        _check_index_name(name)
-        self._client, self._op = client, _quoted("query", name)
+        self._range = _IndexRange(client, "query", name, equal, start, end)
+        self._client, self._op = client, self._range.op
         if cursor is not None and not isinstance(cursor, str):
             raise TypeError(f"cursor is of type {type(cursor).__name__}: pass the cursor that query_page has returned, a str")
         if limit is not None and (isinstance(limit, bool) or not isinstance(limit, int) or limit < 0):
@@ -59,7 +58,6 @@ class _Query:
         flags = {"misfits": misfits, "reverse": reverse, "keys_only": keys_only}
 
         # Only the first request has the range and the flags, because the cursor remembers them. Each request has the filter.
-        self._range = _IndexRange(client, self._op, name, equal, start, end)
         self._flags = {member: "true" for member, is_set in flags.items() if is_set}
         self._filter = _filter_members(where, on_misfits)
         self._stored_name = ""  # The first page sets it.
@@ -104,7 +102,7 @@ class _Query:
         try:
             return _request_page(self._client, self._op, self._stored_name, members, deadline - time.monotonic())
         except InvalidRequestError as e:
-            if e._where == "/cursor":  # which the caller has not given
+            if e._where == "/cursor":  # The caller has not given this cursor.
                 raise IndexNotFoundError(f"{self._op}: the index was dropped during the query") from None
             raise
 

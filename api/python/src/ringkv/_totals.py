@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import json
-import re
 import time
-from datetime import datetime, timezone
+from datetime import datetime
 from decimal import Decimal
 from typing import Any, Dict, List, Optional, Sequence, Union
 
@@ -15,7 +14,6 @@ from ._errors import Error, InvalidRequestError
 from ._fields import Operand, _json_texts, _parse_field, _require_list
 from ._filters import Filter, OnMisfits, _filter_members, _post_selection
 from ._hook import _hooked
-from ._index_names import _check_index_name
 from ._index_range import _IndexRange
 from ._indexes import _IndexClient
 from ._misfits import _Misfits
@@ -47,12 +45,11 @@ def _field_value(value: Any, field: Dict[str, str]) -> Any:
     """Returns a value of a total as the program gets it. A time outside the years 1 to 9999 stays a str."""
     if value is None or field["type"] != "time":
         return value
-    found = re.fullmatch(r"((?!0000)\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:\.(\d+))?Z", value)
-    if not found:
+    seconds, _, fraction = value.removesuffix("Z").partition(".")
+    try:
+        return datetime.fromisoformat(f"{seconds}.{fraction[:6].ljust(6, '0')}+00:00")
+    except ValueError:
         return value
-    year, month, day, hour, minute, second = map(int, found.groups()[:6])
-    microsecond = int((found[7] or "").ljust(6, "0")[:6])
-    return datetime(year, month, day, hour, minute, second, microsecond, timezone.utc)
 
 
 def _field_total(total: Dict[str, Any], field: Dict[str, str]) -> FieldTotal:
@@ -90,11 +87,10 @@ class _Total:
         self._members.update(_json_texts(_bounds(self._client._prefix, prefix, *_strict_bounds(start, end))))
 
     def _select_index(self, index: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand]) -> None:
-        _check_index_name(index)
-        self._op = _quoted("totals of the index", index)
+        self._range = _IndexRange(self._client, "totals of the index", index, equal, start, end)
+        self._op = self._range.op
         if self._prefix:
             raise InvalidRequestError(f"{self._op}: an index has a prefix of its own: pass either prefix or index")
-        self._range = _IndexRange(self._client, self._op, index, equal, start, end)
 
     def limit(self, timeout: Optional[Seconds]) -> float:
         """Returns the seconds that the call may take. By default the nodes get their whole minute, even if the client's timeout is less."""
