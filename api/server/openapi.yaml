@@ -3581,7 +3581,7 @@ components:
     Misfits:
       description: >-
         `misfits`: with `"on_misfits":"fail"`, a record might match, but has a field that does not fit its type. `upgrade_pending`: totals
-        and filters need feature level 18.
+        and filters need feature level 18. `conflict`: a total or a snapshot has found no point in time before its timeout.
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
