@@ -80,14 +80,26 @@ func (f *Finder) walkObject(active pathSet, depth int) {
 	var seen pathSet
 	f.enter()
 	for f.next() {
-		name, ok := f.Unquote(f.name.of(f.text))
-		matching := f.keep(active, func(p Path) bool { return ok && p[depth].name == string(name) })
+		name, ok := f.text[f.name.start+1:f.name.end-1], true
+		if f.lastEscape > f.name.start {
+			name, ok = f.Unquote(f.name.of(f.text))
+		}
+		matching := f.keep(active, func(p Path) bool { return ok && isName(p[depth].name, name) })
+		if matching == 0 {
+			f.value()
+			continue
+		}
 		for again := matching & seen; again != 0; again &= again - 1 {
 			f.found[again.first()].Repeated = true
 		}
 		seen |= matching
 		f.walk(matching, depth+1)
 	}
+}
+
+// isName compares the first bytes itself, which saves a call for most names of the same length.
+func isName(wanted string, name []byte) bool {
+	return len(wanted) == len(name) && (wanted == "" || wanted[0] == name[0] && wanted == string(name))
 }
 
 func (f *Finder) walkArray(active pathSet, depth int) {

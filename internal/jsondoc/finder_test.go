@@ -41,3 +41,22 @@ func FuzzFinder(f *testing.F) {
 		}
 	})
 }
+
+// BenchmarkFinder finds three members of a record of 257 bytes, as a grouped total does.
+func BenchmarkFinder(b *testing.B) {
+	doc := []byte(`{"id":123456,"customer":"c012345","carrier":"hermes","state":"delivered","depot":"d07","created":"2025-03-27T17:36:41Z",` +
+		`"price":123.45,"weight":12345,"to":{"street":"123 Harbour Road abcde","zip":"01234","city":"Town 123"},` +
+		`"tracking":"0123456789abcdef01234567"}`)
+	var paths []jsondoc.Path
+	for _, pointer := range []string{"/carrier", "/state", "/price"} {
+		path, _ := jsondoc.ParsePath(pointer)
+		paths = append(paths, path)
+	}
+	var finder jsondoc.Finder
+	found := make([]jsondoc.Found, len(paths))
+	for b.Loop() {
+		if err := finder.Find(doc, paths, found); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

@@ -2,7 +2,9 @@ package jsondoc
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
+	"math/bits"
 )
 
 // MaxDepth is the maximum number of nested objects and arrays in a document.
@@ -29,15 +31,16 @@ func (r span) of(text []byte) []byte { return text[r.start:r.end:r.end] }
 // scanner validates JSON text in one pass, without recursion. A caller either skips a value, or enters it and calls next for each member
 // or element. The first error moves the scanner to the end of the text, so that all loops end. One of the finish methods reports it.
 type scanner struct {
-	text     []byte
-	pos      int
-	closers  []byte // the closing bracket of each open object or array, the outermost first
-	entered  bool   // the last token was an opening bracket
-	name     span   // the last name that next has read, with its quotes
-	deepest  int    // the maximum length of closers so far
-	spaceEnd int    // where the last white space ended
-	failed   bool
-	failedAt int
+	text       []byte
+	pos        int
+	closers    []byte // the closing bracket of each open object or array, the outermost first
+	entered    bool   // the last token was an opening bracket
+	name       span   // the last name that next has read, with its quotes
+	deepest    int    // the maximum length of closers so far
+	spaceEnd   int    // where the last white space ended
+	lastEscape int    // where the last escape in a string began
+	failed     bool
+	failedAt   int
 }
 
 func (s *scanner) fail() {
@@ -108,6 +111,13 @@ func (s *scanner) enter() {
 func (s *scanner) next() bool {
 	last := len(s.closers) - 1
 	closer := s.closers[last]
+	if text, i := s.text, s.pos; closer == '}' && !s.entered && i+1 < len(text) && text[i] == ',' && text[i+1] == '"' {
+		// The usual member has a plain name, and no white space around it.
+		if end := skipPlain(text, i+2); end+1 < len(text) && text[end] == '"' && text[end+1] == ':' {
+			s.name, s.pos = span{i + 1, end + 1}, end+2
+			return true
+		}
+	}
 	switch c := s.peek(); {
 	case c == closer:
 		s.pos++
@@ -150,6 +160,12 @@ func (s *scanner) memberName() {
 func (s *scanner) value() span {
 	c := s.peek()
 	start := s.pos
+	if c == '"' {
+		if end := skipPlain(s.text, start+1); end < len(s.text) && s.text[end] == '"' {
+			s.pos = end + 1
+			return span{start, s.pos}
+		}
+	}
 	outer := len(s.closers)
 	for {
 		switch c {
@@ -241,12 +257,14 @@ func (s *scanner) quoted() {
 	text := s.text
 	i := s.pos + 1
 	for size := 1; size > 0 && i < len(text); i += size {
+		i = skipPlain(text, i)
 		switch c := text[i]; {
 		case c == '"':
 			s.pos = i + 1
 			return
 		case c == '\\':
 			_, size = decodeEscape(text[i:])
+			s.lastEscape = i
 		case c >= 0x80:
 			size = sequenceSize(text[i:])
 		case c < ' ':
@@ -257,6 +275,20 @@ func (s *scanner) quoted() {
 	}
 	s.pos = i
 	s.fail()
+}
+
+// skipPlain skips bytes of a string from i on, eight at a time. It stops at a quote, a backslash, a control character or a byte that is no
+// ASCII, and always before the last byte of the text.
+func skipPlain(text []byte, i int) int {
+	const ones, tops = 0x0101010101010101, 0x8080808080808080
+	for ; i+8 < len(text); i += 8 {
+		// This sets the top bit of the first such byte. A subtraction borrows only at such a byte, so all lower bits are 0.
+		w := binary.LittleEndian.Uint64(text[i:])
+		if w = (w | (w - ' '*ones) | ((w ^ '"'*ones) - ones) | ((w ^ '\\'*ones) - ones)) & tops; w != 0 {
+			return i + bits.TrailingZeros64(w)>>3
+		}
+	}
+	return i
 }
 
 // appendCompact appends text to out without the white space between its tokens. The text must not begin inside a string.
