@@ -30,6 +30,11 @@ func appendNumber(dst, token []byte) (_ []byte, fits bool) {
 	if token[0] < '0' || token[0] > '9' {
 		return dst, false
 	}
+	if !negative {
+		if plain, ok := appendPlainNumber(dst, token); ok {
+			return plain, true
+		}
+	}
 	mantissa, power := splitExponent(token)
 	significant := bytes.TrimLeft(mantissa, "0.")
 	if len(significant) == 0 {
@@ -52,6 +57,31 @@ func appendNumber(dst, token []byte) (_ []byte, fits bool) {
 		}
 	}
 	return dst, true
+}
+
+// appendPlainNumber is appendNumber in one pass, for the usual number: a short one that is at least 1, and has no exponent. It returns
+// false for any other.
+func appendPlainNumber(dst, token []byte) (_ []byte, ok bool) {
+	if token[0] == '0' || len(token) > maxDigits {
+		return nil, false
+	}
+	sign, point := len(dst), len(token)
+	dst = append(dst, signPositive, 0, 0)
+	for i, c := range token {
+		switch c {
+		case '.':
+			point = i
+		case 'e', 'E':
+			return nil, false
+		default:
+			dst = append(dst, c)
+		}
+	}
+	for dst[len(dst)-1] == '0' { // ends at the first digit at the latest
+		dst = dst[:len(dst)-1]
+	}
+	binary.BigEndian.PutUint16(dst[sign+1:], uint16(point-1+maxPower))
+	return append(dst, 0), true
 }
 
 // appendQuotedNumber is appendNumber for the text of a string. That must be a JSON number, without white space.
