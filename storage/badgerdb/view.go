@@ -116,23 +116,58 @@ func skipDeletions(fn func(key, value []byte) (bool, error)) visitFunc {
 	}
 }
 
-// walkForward passes the keys of a range to fn. It reports whether it has reached the end.
-func (v *view) walkForward(it iterator, r engine.KeyRange, keysOnly bool, fn visitFunc) (bool, error) {
-	var last []byte // the key whose visible version was found
-	for it.Seek(y.KeyWithTs(r.Start, math.MaxUint64)); it.Valid(); it.Next() {
-		key := y.ParseKey(it.Key())
-		if r.End != nil && bytes.Compare(key, r.End) >= 0 {
+// walkForward passes the keys of a range in some runs to fn. It reports whether it has reached the end.
+//
+// One run usually has many keys in a row. So this merges the runs itself, and stays with one cursor until that reaches the key of another.
+func (v *view) walkForward(runs [][]*tableFile, r engine.KeyRange, keysOnly bool, fn visitFunc) (bool, error) {
+	var (
+		damage  error  // ends the scan, since the other cursors would go on with versions that the damaged block may hide
+		last    []byte // the key whose visible version was found
+		cursors = make([]*cursor, len(runs))
+		start   = y.KeyWithTs(r.Start, math.MaxUint64)
+	)
+	for i, run := range runs {
+		cursors[i] = newCursor(run, false, &damage)
+		defer cursors[i].release()
+		cursors[i].background = v.background
+		cursors[i].Seek(start)
+	}
+	for damage == nil {
+		c, bound := firstCursor(cursors, r.End)
+		if c == nil {
 			break
 		}
-		if y.ParseTs(it.Key()) > v.commit || bytes.Equal(key, last) {
-			continue
-		}
-		last = append(last[:0], key...)
-		if more, err := visit(last, it.Value(), keysOnly, fn); err != nil || !more {
-			return false, err
+		for inBounds := true; inBounds; inBounds = c.valid && (bound == nil || bytes.Compare(y.ParseKey(c.key), bound) < 0) {
+			if key := y.ParseKey(c.key); y.ParseTs(c.key) <= v.commit && !bytes.Equal(key, last) {
+				last, c.key = key, last // saves a copy; Next does not read the cursor's key
+				if more, err := visit(last, c.value, keysOnly, fn); err != nil || !more {
+					return false, err
+				}
+			}
+			c.Next()
 		}
 	}
-	return true, *it.err
+	return true, damage
+}
+
+// firstCursor returns the forward cursor with the first version, or nil if none has a key before end. Below bound, no other cursor has a
+// key. A nil end or bound means none.
+func firstCursor(cursors []*cursor, end []byte) (first *cursor, bound []byte) {
+	for _, c := range cursors {
+		if c.valid && (first == nil || y.CompareKeys(c.key, first.key) < 0) {
+			first = c
+		}
+	}
+	if first == nil || end != nil && bytes.Compare(y.ParseKey(first.key), end) >= 0 {
+		return nil, nil
+	}
+	bound = end
+	for _, c := range cursors {
+		if c != first && c.valid && (bound == nil || bytes.Compare(y.ParseKey(c.key), bound) < 0) {
+			bound = y.ParseKey(c.key)
+		}
+	}
+	return first, bound
 }
 
 func (v *view) walkReverse(it iterator, r engine.KeyRange, keysOnly bool, fn visitFunc) (bool, error) {
@@ -193,12 +228,12 @@ func (v *view) scanPart(l *levels, r engine.KeyRange, reverse, keysOnly bool, fn
 	if !r.Contains(r.Start) {
 		return true, nil
 	}
-	it := mergeRuns(l.runs(), reverse, v.background, new(error))
-	defer it.Close()
-	if reverse {
-		return v.walkReverse(it, r, keysOnly, fn)
+	if !reverse {
+		return v.walkForward(l.runs(), r, keysOnly, fn)
 	}
-	return v.walkForward(it, r, keysOnly, fn)
+	it := mergeRuns(l.runs(), true, v.background, new(error))
+	defer it.Close()
+	return v.walkReverse(it, r, keysOnly, fn)
 }
 
 // visit passes a version to fn, unless it belongs to a key of the engine itself.
