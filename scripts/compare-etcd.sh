@@ -36,6 +36,10 @@
 #                --rows small,values,listing,field,wide,sdk-values,sdk-wide,redis-values,redis-pipeline
 #   work         the estimate of work beside the CPU time, for these floods and for
 #                --rows read,pay,page,put-mib,get-mib,include,lock,sdk-put,sdk-get,redis-get,script
+#   totals       sums and counts of a million records, beside PostgreSQL with jsonb;
+#                --rows sum,sum-indexed,count-indexed,count,count-beside
+#   pacing       transfers beside continuous totals; --rows one-total,four-totals,small-totals; --clients 8
+#   footprint    DBSIZE, and the memory of totals, with the highest number of --keys; --keys 10000000
 #
 # The flags behind each table show its defaults. --deadline, such as 5s, limits each call of the Go SDK and of Python.
 # --quota, such as 0.25, gives each node of these tables that share of a core, and leaves out PostgreSQL. It needs root or a
@@ -69,7 +73,7 @@ unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 
 readonly server_version=v3.7.3
 readonly etcd_tables='goals operations sizes nodes values connections watchers listings orders scale'
-readonly all_tables="$etcd_tables shop neighbors outage crowds callers hotkeys puts uncontended ledgers floods work"
+readonly all_tables="$etcd_tables shop neighbors outage crowds callers hotkeys puts uncontended ledgers floods work totals pacing footprint"
 
 rounds=2
 seconds=5
@@ -236,7 +240,7 @@ if [ "$only" != ringkv ] && wants "$etcd_tables"; then
 	systems+=(-etcd "$etcd")
 	versions+=", etcd $server_version"
 fi
-if [ "$only" != ringkv ] && wants shop; then
+if [ "$only" != ringkv ] && wants 'shop totals'; then
 	find_postgres
 	systems+=(-postgres "$postgres")
 	versions+=", $("$postgres/postgres" --version)"

@@ -272,6 +272,7 @@ type result struct {
 	baseline             *result // with which it is compared; only if the table has one
 	outage               outage  // only if the table has it
 	shared               shared  // only if the table has it
+	reports              *result // of the totals beside the load; only if the table has them
 	outcomes             outcomes
 
 	ops, failed        int

@@ -112,6 +112,11 @@ func (p *postgres) await(ctx context.Context, n *node, query string) error {
 	}
 }
 
+// awaitStandbys waits until the standbys have replayed all writes.
+func (p *postgres) awaitStandbys(ctx context.Context) error {
+	return p.await(ctx, p.nodes[0], "SELECT bool_and(replay_lsn = pg_current_wal_lsn()) FROM pg_stat_replication")
+}
+
 // stop uses the signal with which a server also ends its children and frees its shared memory.
 func (p *postgres) stop() error {
 	for _, n := range p.nodes {
@@ -128,9 +133,12 @@ func (p *postgres) command(name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-func (p *postgres) query(sql string) (string, error) {
-	return output(p.command("psql", "--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--command", sql))
+// psql returns a call that prints only the rows of results, and ends at the first error.
+func (p *postgres) psql(args ...string) *exec.Cmd {
+	return p.command("psql", append([]string{"--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--set=ON_ERROR_STOP=1"}, args...)...)
 }
+
+func (p *postgres) query(sql string) (string, error) { return output(p.psql("--command", sql)) }
 
 func output(cmd *exec.Cmd) (string, error) {
 	out, err := cmd.CombinedOutput()

@@ -18,7 +18,7 @@ func (p *postgres) storeSales(ctx context.Context) error {
 			return err
 		}
 	}
-	return p.await(ctx, p.nodes[0], "SELECT bool_and(replay_lsn = pg_current_wal_lsn()) FROM pg_stat_replication")
+	return p.awaitStandbys(ctx)
 }
 
 // selectPage returns the statement for some columns of the page that begins at a sale.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,27 +33,11 @@ func (s ringkvShop) withClient(fn func(c *client.Client) error) error {
 }
 
 func (s ringkvShop) storeSales(ctx context.Context) error {
-	err := s.withClient(func(c *client.Client) error {
-		for _, x := range sizetest.OrderIndexes(salesPrefix) {
-			if err := c.CreateIndex(ctx, x); err != nil {
-				return err
-			}
-		}
-		_, err := c.Import(ctx, func(yield func(client.Item, error) bool) {
-			for i := range sales {
-				if !yield(client.Item{Key: saleKey(i), Value: sizetest.OrderValue(i, 0)}, nil) {
-					return
-				}
-			}
-		}, client.ImportOptions{})
-		return err
+	err := s.storeRecords(ctx, sizetest.OrderIndexes(salesPrefix), sales, func(i int) client.Item {
+		return client.Item{Key: saleKey(i), Value: sizetest.OrderValue(i, 0)}
 	})
 	if errors.Is(err, client.ErrUpgradePending) {
 		return errNoIndexes
-	}
-	for _, n := range s.nodes {
-		sizetest.AwaitQuiet(n.process.Process.Pid, 2*time.Second)
-		err = cmp.Or(err, n.cacheTables())
 	}
 	return err
 }
