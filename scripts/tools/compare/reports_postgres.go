@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"os/exec"
 	"slices"
@@ -64,34 +63,55 @@ func (p *postgres) prepareReport(ctx context.Context, r *report) (askFunc, func(
 	return s.execute, s.close, nil
 }
 
-// choosePlan measures each distinct plan of a statement, and leaves the session with the cheapest one.
+// planTrial is a plan, the settings that lead to it, and the CPU time of its measurements so far.
+type planTrial struct {
+	plan, settings string
+	micros         float64
+}
+
+// choosePlan measures each distinct plan of a statement, and leaves the session with the cheapest one. One measurement can mislead on a
+// busy machine, so the plans that take less than twice the time of the cheapest get further ones.
 func (p *postgres) choosePlan(ctx context.Context, s *session, sql string) error {
-	var tried []string
-	best, least := "", math.Inf(1)
+	const passes = 3
+	var trials []planTrial
 	for _, settings := range planSettings() {
 		plan, err := s.prepare(settings, sql)
 		if err != nil {
 			return err
 		}
-		if slices.Contains(tried, plan) {
-			continue
-		}
-		tried = append(tried, plan)
-		if _, err := s.execute(); err != nil { // the first execution maps the shared buffers
-			return err
-		}
-		r, err := repeatReport(ctx, p, s.execute, time.Second)
-		if err != nil {
-			return err
-		}
-		cpu := busiestCPU.value(r)
-		say(fmt.Sprintf("%s  %.1f ms for %s", p.name(), cpu/1000, plan))
-		if cpu < least {
-			best, least = settings, cpu
+		if !slices.ContainsFunc(trials, func(t planTrial) bool { return t.plan == plan }) {
+			trials = append(trials, planTrial{plan: plan, settings: settings})
 		}
 	}
-	_, err := s.prepare(best, sql)
+	for range passes {
+		for i := range trials {
+			if err := p.tryPlan(ctx, s, sql, &trials[i]); err != nil {
+				return err
+			}
+		}
+		slices.SortFunc(trials, func(a, b planTrial) int { return cmp.Compare(a.micros, b.micros) })
+		least := trials[0].micros
+		trials = slices.DeleteFunc(trials, func(t planTrial) bool { return t.micros > 2*least })
+	}
+	say(p.name(), "uses", trials[0].plan)
+	_, err := s.prepare(trials[0].settings, sql)
 	return err
+}
+
+func (p *postgres) tryPlan(ctx context.Context, s *session, sql string, t *planTrial) error {
+	if _, err := s.prepare(t.settings, sql); err != nil {
+		return err
+	}
+	if _, err := s.execute(); err != nil { // the first execution maps the shared buffers
+		return err
+	}
+	r, err := repeatReport(ctx, p, s.execute, time.Second)
+	if err != nil {
+		return err
+	}
+	t.micros += busiestCPU.value(r)
+	say(fmt.Sprintf("%s  %.1f ms for %s", p.name(), busiestCPU.value(r)/1000, t.plan))
+	return nil
 }
 
 // session is one connection of psql. It lasts, so that no measurement includes the start of a server process.
