@@ -38,8 +38,9 @@ func TestSizeOfLargeDatabases(t *testing.T) {
 	inCluster(t, s, func(c *testCluster) {
 		admin, r := c.dialTLS(clientTLS), c.dialTLS(clientTLS)
 		admin.run("AUTH " + operator + " → +OK")
+		half := "MSET " + strings.ReplaceAll(manyKeys(500), " ", " 1 ") + " 1 → +OK"
 		for _, database := range []string{"10", "1", "0"} {
-			admin.run("SELECT "+database+" → +OK", "MSET "+strings.ReplaceAll(manyKeys(1000), " ", " 1 ")+" 1 → +OK", "SET z"+database+" 1 → +OK", "DBSIZE → :1001")
+			admin.run("SELECT "+database+" → +OK", half, strings.ReplaceAll(half, "k", "kk"), "SET z"+database+" 1 → +OK", "DBSIZE → :1001")
 		}
 		admin.run("MSET ringkv-redis-db/10 0 ringkv-redis-db/16/k 0 a 0 → +OK", "DBSIZE → :1004", "SELECT 1 → +OK", "DBSIZE → :1001")
 		token := c.newToken(`{"name":"app","read":["k","ringkv-redis-db/1/k","ringkv-redis-db/10"]}`).Token

@@ -165,12 +165,13 @@ func (s carrier) each(ctx context.Context, index string, opts client.QueryOption
 
 // sweep escalates the overdue parcels, and removes delivered ones whose last event is older than retention.
 func (s carrier) sweep(ctx context.Context, at time.Time, retention time.Duration) error {
-	// No range includes a field that is absent or has another type, such as a deadline of "soon". nil selects those records.
-	report := func(index string, equal ...any) error {
-		unfit := func(item client.Item) error { return damaged(item.Key, "it lacks a valid field of "+index) }
-		return s.each(ctx, index, client.QueryOptions{Equal: equal}, unfit)
+	// No range includes a field that is absent, or one of another type, such as a deadline of "soon". Further queries report those records.
+	reportAll := func(index string, opts client.QueryOptions) error {
+		return s.each(ctx, index, opts, func(item client.Item) error { return damaged(item.Key, "it lacks a valid field of "+index) })
 	}
-	var failures []error
+	report := func(index string, equal ...any) error { return reportAll(index, client.QueryOptions{Equal: equal}) }
+	misfits := client.QueryOptions{Misfits: true}
+	failures := []error{reportAll("parcels-by-deadline", misfits), reportAll("parcels-by-update", misfits)}
 	escalate := func(item client.Item) error { return s.escalate(ctx, item) }
 	for _, state := range []string{created, "sorted", "loaded"} { // a query has no "not delivered", so each other state gets its own
 		failures = append(failures, s.each(ctx, "parcels-by-deadline", client.QueryOptions{Equal: []any{state, false}, End: at}, escalate))

@@ -159,15 +159,21 @@ def each(kv: ringkv.Client, index: str, fn: Callable[[ringkv.Item], None], **que
 
 def sweep(kv: ringkv.Client, at: datetime, retention: timedelta) -> None:
     """Escalates the overdue parcels, and removes delivered ones whose last event is older than retention."""
-    # No range includes a field that is absent or has another type, such as a deadline of "soon". None selects those records.
-    unfit: List[Tuple[str, List[Any]]] = [("parcels-by-update", [None]), ("parcels-by-update", ["delivered", None])]
+    # No range includes a field that is absent, or one of another type, such as a deadline of "soon". Further queries report those records.
+    lacking: List[Tuple[str, List[Any]]] = [("parcels-by-update", [None]), ("parcels-by-update", ["delivered", None])]
     for state in ("created", "sorted", "loaded"):  # a query has no "not delivered", so each other state gets its own
         each(kv, "parcels-by-deadline", lambda item: escalate(kv, item), equal=[state, False], end=at)
-        unfit += [("parcels-by-deadline", [state, None]), ("parcels-by-deadline", [state, False, None])]
+        lacking += [("parcels-by-deadline", [state, None]), ("parcels-by-deadline", [state, False, None])]
     due = at - retention
     each(kv, "parcels-by-update", lambda item: remove(kv, item, due), equal=["delivered"], end=due)
-    for index, equal in unfit:
-        each(kv, index, lambda item: print(damaged(item.key, f"it lacks a valid field of {index}"), file=sys.stderr), equal=equal)
+
+    def report(index: str, **query: Any) -> None:
+        each(kv, index, lambda item: print(damaged(item.key, f"it lacks a valid field of {index}"), file=sys.stderr), **query)
+
+    for index, equal in lacking:
+        report(index, equal=equal)
+    for index in ("parcels-by-deadline", "parcels-by-update"):
+        report(index, misfits=True)
 
 
 def sweep_for_ever(kv: ringkv.Client, days: str) -> None:

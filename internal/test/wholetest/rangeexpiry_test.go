@@ -199,7 +199,7 @@ func TestListingHurriesThePurge(t *testing.T) {
 		}
 		w.pass(2 * time.Second)
 		before := unpurged()
-		n, err := c.Count(w.within(patience), "s/")
+		n, err := countListed(w.within(patience), c, client.ListOptions{Prefix: "s/", KeysOnly: true})
 		w.pass(time.Second)
 		if after := unpurged(); n != 0 || err != nil || before < 2000 || after > 0 {
 			t.Errorf("%d expired keys are stored before a listing, and %d after it; it found %d: %v", before, after, n, err)
