@@ -128,10 +128,14 @@ func (v *view) walkForward(runs [][]*tableFile, r engine.KeyRange, keysOnly bool
 	)
 	for i, run := range runs {
 		cursors[i] = newCursor(run, false, &damage)
-		defer cursors[i].release()
 		cursors[i].background = v.background
 		cursors[i].Seek(start)
 	}
+	defer func() {
+		for _, c := range cursors {
+			c.release()
+		}
+	}()
 	for damage == nil {
 		c, bound := firstCursor(cursors, r.End)
 		if c == nil {

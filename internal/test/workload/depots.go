@@ -26,6 +26,8 @@ const (
 )
 
 // The fields of a depot's records. The first two always fit. No two values have the same ID, so the sum of the IDs changes with each write.
+//
+//nolint:gochecknoglobals // constants in all but name
 var (
 	idField    = api.IndexField{Field: "/id", Type: "number"}
 	depotField = api.IndexField{Field: "/depot", Type: "number"}
