@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"regexp"
 
 	"github.com/ringkv/ringkv/api/internal/strictjson"
 )
@@ -104,7 +105,18 @@ func (d *decoder) checkFilter(f *Filter, seen strictjson.Members) error {
 	case seen.Has("in") && len(f.In) == 0:
 		return d.ErrorAt("is empty, so no record could match: give at least one value", "in")
 	}
-	return cmp.Or(d.require(seen, "field"), d.exclude(seen, "in", "start", "end", "exists"), d.exclude(seen, "exists", "start", "end"))
+	oneTest := cmp.Or(d.exclude(seen, "in", "start", "end", "exists"), d.exclude(seen, "exists", "start", "end"))
+	return cmp.Or(d.require(seen, "field"), oneTest, d.checkShortForm(f.Field, f.Type))
+}
+
+var endsWithType = regexp.MustCompile(`:(text|number|decimal|time|boolean)$`)
+
+// checkShortForm refuses a field that is spelled as in the clients, such as /price:decimal. No record would have a member with that name.
+func (d *decoder) checkShortForm(field, typ string) error {
+	if typ == "" && endsWithType.MatchString(field) {
+		return d.ErrorAt("ends with a type: move that to the member type. If it belongs to the name, give the member type too", "field")
+	}
+	return nil
 }
 
 // operands parses an array of up to limit values, with which a field is compared. rule explains the limit.

@@ -106,7 +106,7 @@ func (d *decoder) totalsFields(limit int, remedy string) (fields []IndexField, _
 		}
 		f, err := d.indexField(indexFieldMembers[:2])
 		fields = append(fields, f)
-		return err
+		return cmp.Or(err, d.checkShortForm(f.Field, f.Type))
 	})
 	return fields, err
 }

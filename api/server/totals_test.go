@@ -75,6 +75,7 @@ func TestBadTotalsAndFilters(t *testing.T) {
 			{`"where":[{"field":"/a","json":"x"}]`, "/where/0/json", "a filter takes in"},
 			{`"where":[{"field":"/a","min":0}]`, "/where/0/min", "a filter takes start"},
 			{`"where":[{"field":"/a","max":0}]`, "/where/0/max", "a filter takes end"},
+			{`"where":[{"field":"/a:decimal","start":"1"}]`, "/where/0/field", "move that to the member type"},
 			{`"on_misfits":"skip"`, "/on_misfits", "fail or report"},
 		} {
 			for _, target := range []string{api.PathTotals, api.PathList, queryTarget("x")} {
@@ -85,6 +86,7 @@ func TestBadTotalsAndFilters(t *testing.T) {
 			{`"group_by":` + repeated(`{"field":"/a"}`, 5), "/group_by/4", "at most 4"},
 			{`"of":` + repeated(`{"field":"/a"}`, 9), "/of/8", "at most 8"},
 			{`"prefix":"a/","start":"2026"`, "/start", `"a/2026"`},
+			{`"of":[{"field":"/a:decimal"}]`, "/of/0/field", "move that to the member type"},
 			{`"start":7`, "/start", "use where or an index"},
 			{`"equal":["a"]`, "/equal", "needs an index"},
 			{`"index":""`, "/index", "is empty"},

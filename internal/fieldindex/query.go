@@ -109,7 +109,8 @@ func (f Field) AppendOperand(dst, value []byte, where string) ([]byte, error) {
 			return encoded, nil
 		}
 	}
-	return nil, &InputError{where, fmt.Sprintf("does not fit the field %s, whose type is %s; give %s", f.Pointer, f.Type, f.Type.rule())}
+	const detail = "does not fit the field %s, whose type is %s; give %s. If the records have such values, the field needs another type"
+	return nil, &InputError{where, fmt.Sprintf(detail, f.Pointer, f.Type, f.Type.rule())}
 }
 
 // bound returns the encoding of a bound of a range.

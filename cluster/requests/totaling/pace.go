@@ -13,8 +13,8 @@ const (
 	sliceTime = time.Millisecond
 	// maxSliceTime is the most that one slice counts for. A longer one has waited for a core or for the disk.
 	maxSliceTime = 10 * time.Millisecond
-	// restFactor is how much longer totals rest than they compute. If three nodes share two cores, writers keep about 85 % of their rate
-	// beside continuous totals of all their records. With 2 they kept only 62 %.
+	// restFactor is how much longer totals rest than they compute. If three nodes share two cores, writers keep about 75 % of their rate
+	// beside continuous totals of all their records. In a prototype that rested twice as long as it computed, they kept 62 %.
 	restFactor = 5
 )
 

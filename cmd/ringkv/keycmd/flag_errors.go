@@ -20,7 +20,8 @@ func inTermsOfFlags(cmd *cobra.Command, err error) error {
 	}
 	if e, ok := errors.AsType[*api.MisfitsError](err); ok {
 		problem := api.NewProblem(e, false)
-		problem.Detail = e.String() + ". " + misfitRemedy + ". For a result without misfits, add --on-misfits report"
+		problem.Detail = e.String() + ". " + misfitRemedy + `, such as /price:decimal for "19.90". Without a type, ` +
+			"a field is text, or in --of a number. For a result without misfits, add --on-misfits report"
 		return problem
 	}
 	if e, ok := errors.AsType[*api.InvalidError](err); ok && flagOf(cmd, e.Where) != "" {

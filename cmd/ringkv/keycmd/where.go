@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
@@ -49,6 +51,9 @@ func (w *whereFlags) add(text string) error {
 	return nil
 }
 
+// reversedOperator matches => and =< before a number or a time. Other values may begin with markup.
+var reversedOperator = regexp.MustCompile(`^=[<>]-?[0-9]`)
+
 // refuseComparison refuses the operators of other languages, which would become a part of the field or of the value, and match nothing.
 func refuseComparison(short, test string) error {
 	switch {
@@ -58,6 +63,8 @@ func refuseComparison(short, test string) error {
 		return errors.New("there is no <=, because the end of a range is exclusive: use < with the first value that you do not want")
 	case test[0] == '>' && !strings.HasPrefix(test, ">="):
 		return errors.New("there is no >, because the start of a range is inclusive: use >= with the first value that you want")
+	case reversedOperator.MatchString(test) && !strings.HasSuffix(short, ":text"):
+		return errors.New("a range has >= and <. If the value begins with > or <, give the type: FIELD:text=>VALUE")
 	case strings.HasPrefix(test, "==") && !strings.HasSuffix(short, ":text"):
 		return errors.New("equality has a single =. If the value begins with =, give the type: FIELD:text==VALUE")
 	case strings.HasSuffix(short, " "):
@@ -198,6 +205,9 @@ func (t *fieldTests) meantType() fieldindex.Type {
 		if _, _, err := (fieldindex.Field{Type: meant}).Range(bound(meant, t.start), bound(meant, t.end), ""); err == nil {
 			return meant
 		}
+	}
+	if _, err := time.Parse(time.DateOnly, cmp.Or(t.start, t.end)); err == nil { // as text, it ignores the zones of the records
+		return fieldindex.Time
 	}
 	return ""
 }

@@ -39,7 +39,7 @@ class _Misfits:
         """
         if self._count > self._warned and (ended or not self._warned):
             self._warned = self._count
-            warning = MisfitWarning(f"{self._describe()}. The result has no misfits: correct the record, or the type of the field")
+            warning = MisfitWarning(f"{self._describe()}. The result may be incomplete: correct the record, or the type of the field")
             warning.count, warning.key = self._count, self._key
             warnings.warn(warning, stacklevel=3)
 
