@@ -4035,6 +4035,7 @@ components:
       properties:
         field: {type: string, description: A JSON Pointer.}
         type: {$ref: "#/components/schemas/FieldType"}
+    TotalsValue: {type: [string, number, boolean, "null"]}
     Totals:
       description: Numbers have no exponent and no trailing zeros in their fraction. Parse them as decimals. Times are in UTC.
       type: object
@@ -4047,7 +4048,7 @@ components:
             type: object
             required: [by, count, of]
             properties:
-              by: {type: array, items: {}, description: The values of the fields in `group_by`. Null forms a group.}
+              by: {type: array, items: {$ref: "#/components/schemas/TotalsValue"}, description: The values of the fields in `group_by`.}
               count: {type: integer}
               of:
                 type: array
@@ -4056,9 +4057,9 @@ components:
                   required: [count, min, max]
                   properties:
                     count: {type: integer, description: "The number of values that are not null. If it is 0, the other members are null."}
-                    sum: {description: Only for the types `number` and `decimal`.}
-                    min: {}
-                    max: {}
+                    sum: {type: [number, "null"], description: Only for the types `number` and `decimal`.}
+                    min: {$ref: "#/components/schemas/TotalsValue"}
+                    max: {$ref: "#/components/schemas/TotalsValue"}
         scanned: {type: integer, description: "The number of selected records, before the filter."}
         misfits: {$ref: "#/components/schemas/Misfits"}
         prefix: {type: string, description: "That of the index, if the request has one."}

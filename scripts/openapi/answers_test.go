@@ -80,6 +80,12 @@ var exchanges = []exchange{
 	{operation: "POST /v1/indexes/{name}/query", target: "/v1/indexes/y/query", body: `{"keys_only":true}`, status: 200},
 	{operation: "POST /v1/indexes/{name}/query", target: "/v1/indexes/x/query", body: `{"equal":["7"]}`, status: 400},
 	{operation: "POST /v1/indexes/{name}/query", target: "/v1/indexes/z/query", status: 404},
+	{operation: "POST /v1/list", body: `{"where":[{"field":"/n","exists":false}]}`, status: 200},
+	{operation: "POST /v1/list", body: `{"where":[{"field":"/n","exists":false}],"on_misfits":"fail"}`, status: 409},
+	{operation: "POST /v1/totals", body: `{"group_by":[{"field":"/s"}],"of":[{"field":"/n"}],"on_misfits":"report"}`, status: 200},
+	{operation: "POST /v1/totals", body: `{"index":"x"}`, status: 200},
+	{operation: "POST /v1/totals", body: `{"of":[{"field":"/n"}]}`, status: 409},
+	{operation: "POST /v1/totals", body: `{"index":"z"}`, status: 404},
 	{operation: "DELETE /v1/indexes/{name}", target: "/v1/indexes/y", status: 204},
 
 	{operation: "POST /v1/locks/{name}", target: "/v1/locks/l", body: `{"owner":"me","ttl":"1h"}`, status: 201},
