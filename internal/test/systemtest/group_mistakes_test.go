@@ -100,7 +100,9 @@ func retentionBesideAStoppedGroup(o *operator) {
 	o.run("journal trim @ledger/{7} --keep 1 --positions @points/at/", 0, "billing/at/")
 	o.run("journal delete @ledger/{8} --positions @points/at/", 4, "billing/at/")
 	o.refused("journal trim @ledger/{9} --keep 1 --no-consumers", "/at/")
-	o.awaitOutput("status --json", "No worker of the consumer group @billing/at/")
+	// The groups of the other cases fall silent too. If there are several, one warning stands for all.
+	o.awaitOutput("status --json", "No worker of the consumer group @billing/at/|consumer groups are behind")
+	o.awaitOutput("status --json", `"positions": ?"@billing/at/"[^}]*"workers": ?0`)
 	o.work("billing/at/", "billing/sum/")
 	for _, name := range names {
 		o.awaitValue("billing/sum/"+name, 111)
