@@ -63,7 +63,8 @@ func (d *decoder) where() (filters []Filter, _ error) {
 			return nameEquivalent(err)
 		}
 		filters = append(filters, f)
-		if size += f.valueBytes(); size > MaxFilterBytes {
+		size += f.valueBytes()
+		if size > MaxFilterBytes {
 			return &LimitError{What: "/where", Limit: MaxFilterBytes}
 		}
 		return d.checkFilter(&f, seen)

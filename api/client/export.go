@@ -141,7 +141,8 @@ func (e *export) copyLines(r io.Reader, node *endpoint) error {
 			lines = lines[:len(lines)-len(last)]
 		}
 		written, err := e.write(lines)
-		if count += written; err != nil || end != nil && end.Count == count {
+		count += written
+		if err != nil || end != nil && end.Count == count {
 			return err
 		}
 		if end != nil {

@@ -136,7 +136,8 @@ func take(items iter.Seq2[client.Item, error], most int) (n int, _ error) {
 		if err != nil {
 			return n, err
 		}
-		if n++; n == most {
+		n++
+		if n == most {
 			break
 		}
 	}

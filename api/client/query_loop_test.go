@@ -38,7 +38,8 @@ func moveForward[T any](t *testing.T, c *client.Client, opts client.QueryOptions
 		if _, err := c.Patch(t.Context(), item.Key, map[string]T{"at": next(record.At)}, client.IfMatch(item.Version)); err != nil {
 			t.Fatal(err)
 		}
-		if moved++; moved > 2000 {
+		moved++
+		if moved > 2000 {
 			t.Fatal("the loop does not end")
 		}
 	}
