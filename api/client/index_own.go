@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/fieldindex"
@@ -47,15 +48,19 @@ func (s keySpace) ownIndex(x api.Index) (_ api.Index, isOwn bool) {
 	return api.Index{Name: name, Prefix: prefix, AllKeys: prefix == "", Fields: x.Fields}, hasSuffix && isWithin
 }
 
+// sharedIndexLasts is how long a client relies on having no own index with some name. Another process may create one.
+const sharedIndexLasts = time.Minute
+
 // atIndex calls read with the stored name of the index that the caller means: the own one, or else the shared one. It remembers a shared
-// index that has served, so that later calls ask for that one first.
+// index that has served, so that the next calls ask for that one first.
 func (c *Client) atIndex(name string, read func(stored string) error) error {
 	if c.space == "" || c.space.checkOwnName(name) != nil {
 		return read(name)
 	}
 	own := c.space.indexName(name)
 	first, second := own, name
-	if _, ok := c.sharedIndexes.Load(own); ok {
+	found, isShared := c.sharedIndexes.Load(own)
+	if isShared && time.Since(found.(time.Time)) < sharedIndexLasts {
 		first, second = name, own
 	}
 	firstErr := read(first)
@@ -68,7 +73,7 @@ func (c *Client) atIndex(name string, read func(stored string) error) error {
 	err := read(second)
 	switch {
 	case err == nil && first == own && errors.Is(firstErr, ErrIndexNotFound):
-		c.sharedIndexes.Store(own, nil)
+		c.sharedIndexes.Store(own, time.Now())
 	case first == name && isOtherIndex(err): // this error has the name that the caller knows
 		return firstErr
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
@@ -91,6 +92,22 @@ func TestSharedIndexServesUntilTheClientHasItsOwn(t *testing.T) {
 		mustCreateIndex(t, all.WithPrefix("orders/"), api.Index{Name: "paid", AllKeys: true, Fields: bySeller.Fields})
 		query(client.QueryOptions{Cursor: cursor}, "1", 2)
 		query(client.QueryOptions{Equal: []any{"b"}}, "1", 1)
+	})
+}
+
+func TestClientFindsTheOwnIndexThatAnotherProcessHasCreated(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		node, all := nodeWithOrders(t, client.Config{})
+		orders := all.WithPrefix("orders/")
+		if got, err := keysOfQuery(orders.Query(t.Context(), "paid", client.QueryOptions{Start: false})); got != "2 1" || err != nil {
+			t.Fatalf("by the shared index: %q, %v", got, err)
+		}
+		other := newClient(t, client.Config{Nodes: []string{node.Addr()}, Direct: true})
+		mustCreateIndex(t, other.WithPrefix("orders/"), api.Index{Name: "paid", AllKeys: true, Fields: bySeller.Fields})
+		time.Sleep(time.Minute) // on synctest's clock
+		if got, err := keysOfQuery(orders.Query(t.Context(), "paid", client.QueryOptions{Equal: []any{"b"}})); got != "1" || err != nil {
+			t.Errorf("by the own index: %q, %v", got, err)
+		}
 	})
 }
 
