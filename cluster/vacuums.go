@@ -21,7 +21,7 @@ func (n *Node) longReaders() (names []string) {
 		names = append(names, "a backup")
 	}
 	if n.lister.OpenViews() > 0 {
-		names = append(names, "a snapshot listing")
+		names = append(names, "a snapshot listing", "a total")
 	}
 	if n.snapshots.Sending() {
 		names = append(names, "a raft snapshot")
