@@ -260,7 +260,7 @@ func (w *world) vacuumAtLast() {
 // recordsLast is how long a whole cluster may keep the records of a transaction that has finished.
 const recordsLast = 5 * time.Second
 
-// abandonedViewLasts is how long a node keeps the view of a snapshot listing if a fault has cost it the message that closes the view.
+// abandonedViewLasts is how long a node keeps the view of a snapshot or a total if a fault has cost it the message that closes the view.
 const abandonedViewLasts = 150 * time.Second
 
 // vacuumOnce starts a vacuum, and waits for its end.
@@ -273,6 +273,7 @@ func (w *world) vacuumOnce(v *vacuumer) (api.Vacuum, error) {
 		return api.Vacuum{}, err
 	}
 	last, viewsClosed := started, time.Now().Add(abandonedViewLasts)
+	waitedForView := false // the view may end just before the bound, so the last progress does not tell
 	hasEnded := func() error {
 		all, err := v.list(w.t.Context())
 		for _, x := range all {
@@ -280,13 +281,14 @@ func (w *world) vacuumOnce(v *vacuumer) (api.Vacuum, error) {
 				last = x
 			}
 		}
+		waitedForView = waitedForView || strings.Contains(last.Progress, "a snapshot listing")
 		if last.State == api.VacuumRunning {
 			return errors.Join(fmt.Errorf("it still runs: %s", last.Progress), err)
 		}
 		return nil
 	}
 	err = w.await(hasEnded)
-	if err != nil && strings.Contains(last.Progress, "a snapshot listing") {
+	if err != nil && waitedForView {
 		w.add(countVacuums+"waits for an abandoned view", 1)
 		err = w.awaitUntil(viewsClosed.Add(bound), hasEnded)
 	}
