@@ -30,18 +30,10 @@ func appendNumber(dst, token []byte) (_ []byte, fits bool) {
 	if token[0] < '0' || token[0] > '9' {
 		return dst, false
 	}
-	if !negative {
-		if plain, ok := appendPlainNumber(dst, token); ok {
-			return plain, true
-		}
-	}
-	mantissa, power := splitExponent(token)
-	significant := bytes.TrimLeft(mantissa, "0.")
-	if len(significant) == 0 {
+	whole, fraction, power := splitNumber(token)
+	if whole == nil {
 		return append(dst, signZero), true
 	}
-	power += powerAt(mantissa, len(mantissa)-len(significant))
-	whole, fraction, _ := bytes.Cut(bytes.TrimRight(significant, "0."), []byte("."))
 	digits := len(whole) + len(fraction)
 	aboveLimit := power > maxPower || power == maxPower && (digits > 1 || whole[0] != '1')
 	if digits > maxDigits || power < -maxPower || aboveLimit {
@@ -59,31 +51,6 @@ func appendNumber(dst, token []byte) (_ []byte, fits bool) {
 	return dst, true
 }
 
-// appendPlainNumber is appendNumber in one pass, for the usual number: a short one that is at least 1, and has no exponent. It returns
-// false for any other.
-func appendPlainNumber(dst, token []byte) (_ []byte, ok bool) {
-	if token[0] == '0' || len(token) > maxDigits {
-		return nil, false
-	}
-	sign, point := len(dst), len(token)
-	dst = append(dst, signPositive, 0, 0)
-	for i, c := range token {
-		switch c {
-		case '.':
-			point = i
-		case 'e', 'E':
-			return nil, false
-		default:
-			dst = append(dst, c)
-		}
-	}
-	for dst[len(dst)-1] == '0' { // ends at the first digit at the latest
-		dst = dst[:len(dst)-1]
-	}
-	binary.BigEndian.PutUint16(dst[sign+1:], uint16(point-1+maxPower))
-	return append(dst, 0), true
-}
-
 // appendQuotedNumber is appendNumber for the text of a string. That must be a JSON number, without white space.
 func appendQuotedNumber(dst, text []byte) (_ []byte, fits bool) {
 	if len(text) == 0 || text[len(text)-1] <= ' ' || jsondoc.Check(text) != nil {
@@ -92,33 +59,49 @@ func appendQuotedNumber(dst, text []byte) (_ []byte, fits bool) {
 	return appendNumber(dst, text)
 }
 
-// splitExponent splits a valid JSON number. It caps the exponent far beyond the length of any value, so no number of zeros in the
-// mantissa can bring a capped one back into the range.
-func splitExponent(number []byte) (mantissa []byte, exponent int64) {
-	const limit = 1 << 40
-	at := bytes.IndexAny(number, "eE")
-	if at < 0 {
-		return number, 0
+// splitNumber returns the significant digits of a valid JSON number without a sign, and the power of ten of the first one. The digits are
+// in two parts if the point is among them. Zero has none.
+func splitNumber(token []byte) (whole, fraction []byte, power int64) {
+	first, last, point, end := -1, -1, -1, 0
+	for ; end < len(token) && token[end] <= '9'; end++ { // up to the exponent
+		if token[end] == '.' {
+			point = end
+		} else if token[end] != '0' {
+			last = end
+			if first < 0 {
+				first = end
+			}
+		}
 	}
-	for _, c := range bytes.TrimLeft(number[at+1:], "+-") {
-		exponent = min(exponent*10+int64(c-'0'), limit)
+	if point < 0 {
+		point = end
 	}
-	if number[at+1] == '-' {
-		exponent = -exponent
+	power = exponentOf(token[end:]) + int64(point-first)
+	switch {
+	case first < 0:
+		return nil, nil, 0
+	case first > point:
+		return token[first : last+1], nil, power
+	case last < point:
+		return token[first : last+1], nil, power - 1
 	}
-	return number[:at], exponent
+	return token[first:point], token[point+1 : last+1], power - 1
 }
 
-// powerAt returns the power of ten for which the digit at an offset of a mantissa stands.
-func powerAt(mantissa []byte, offset int) int64 {
-	point := bytes.IndexByte(mantissa, '.')
-	if point < 0 {
-		point = len(mantissa)
+// exponentOf returns the value of an exponent such as "e-7", or 0 for an empty one. It caps it far beyond the length of any value, so no
+// number of zeros in the mantissa can bring a capped one back into the range.
+func exponentOf(text []byte) (exponent int64) {
+	const limit = 1 << 40
+	if len(text) == 0 {
+		return 0
 	}
-	if offset < point {
-		return int64(point - offset - 1)
+	for _, c := range bytes.TrimLeft(text[1:], "+-") {
+		exponent = min(exponent*10+int64(c-'0'), limit)
 	}
-	return int64(point - offset)
+	if text[1] == '-' {
+		return -exponent
+	}
+	return exponent
 }
 
 // numberLength returns the length of the encoded number that begins b. That exceeds the length of b if it is incomplete.
