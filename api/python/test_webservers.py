@@ -96,7 +96,7 @@ class TestWebServers(test_ringkv.NodesTest):
                 return e.code
 
     def test_fastapi_service_of_the_manual(self):
-        [application] = re.findall(r"```py\n(.*?)```", PAGE, re.S)
+        [application] = re.findall(r"```py\n(from fastapi .*?)```", PAGE, re.S)
         url = self.serve(application, DEBIAN_PYTHON + " -m uvicorn --fd {fd} --log-level warning web:app")
         self.kv.put("stock/lamp", "2")
         answers = [self.post(url + "/buy/lamp", Idempotency_Key=self.at + key) for key in "aabc"]
