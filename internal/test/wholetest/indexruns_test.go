@@ -121,8 +121,25 @@ func (w *world) replaceDiskWithoutBuilds(n *node) (release func()) {
 	w.giveEmptyDisk(n)
 	w.start(n)
 	release = w.holdBuilds(n)
-	w.must(w.await(func() error { return cmp.Or(w.checkReady(n), w.checkMembers(n)) }))
+	w.must(w.await(func() error { return cmp.Or(w.checkReady(n), w.checkMembers(n), w.checkMetadataVoters()) }))
 	return release
+}
+
+// checkMetadataVoters requires that all voters of the metadata group are running members. The list of moves does not show that group.
+func (w *world) checkMetadataVoters() error {
+	var ids, voters []ring.NodeID
+	for _, n := range w.filter(func(n *node) bool { return n.running() && n.process.runsAsMember() }) {
+		ids = append(ids, n.process.node.Load().ID())
+		for _, g := range n.process.led(w.within(patience)).members {
+			if g.Partition == ring.MetaPartition {
+				voters = slices.Concat(voters, g.Voters, g.Outgoing)
+			}
+		}
+	}
+	if len(voters) == 0 || slices.ContainsFunc(voters, func(id ring.NodeID) bool { return !slices.Contains(ids, id) }) {
+		return fmt.Errorf("the metadata group has the voters %v, and the running members are %v", voters, ids)
+	}
+	return nil
 }
 
 // queryProbes asks all partitions for a page of probeIndex, if the run has indexes.
