@@ -30,7 +30,7 @@ func answersLeader(m *raftpb.Message) bool {
 
 func (r *Replica) reportCondition(msgs []*raftpb.Message) {
 	report := uint64(r.condition)
-	if r.unindexed {
+	if r.reportsUnindexed() {
 		report |= unindexedFlag
 	}
 	if report == uint64(Healthy) {

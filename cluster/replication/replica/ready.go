@@ -153,7 +153,7 @@ func (r *Replica) updateRole(s *raft.SoftState) {
 // Stable reports that the entries of rd are in the log.
 func (r *Replica) Stable(rd *Ready) {
 	r.view.appended(rd.Entries)
-	if rd.Snapshot != nil && r.unindexed { // the installation has made it so after Ready
+	if rd.Snapshot != nil && r.reportsUnindexed() { // the installation has made it so after Ready
 		r.reportCondition(rd.AfterSync)
 	}
 }

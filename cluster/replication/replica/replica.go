@@ -151,6 +151,7 @@ type Replica struct {
 	conditions map[ID]Condition // of other members, as they last reported; healthy ones are absent
 
 	unindexed        bool        // see SetUnindexed
+	uninformed       bool        // see SetUninformed
 	unindexedTerm    uint64      // the term in which this replica has last been found unindexed as a leader
 	unindexedMembers map[ID]bool // as they last reported; indexed ones are absent
 

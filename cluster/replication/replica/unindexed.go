@@ -21,6 +21,11 @@ func (r *Replica) SetUnindexed(unindexed bool) {
 	r.unindexed = unindexed
 }
 
+// SetUninformed sets whether this replica's node has yet to learn which indexes there are. Its leader takes it for unindexed meanwhile.
+func (r *Replica) SetUninformed(uninformed bool) { r.uninformed = uninformed }
+
+func (r *Replica) reportsUnindexed() bool { return r.unindexed || r.uninformed }
+
 // Unindexed reports whether this replica is unindexed, or whether another member has last reported that.
 func (r *Replica) Unindexed(id ID) bool { return r.unindexedMembers[id] || id == r.id && r.unindexed }
 

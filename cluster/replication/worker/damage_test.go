@@ -61,7 +61,7 @@ func (m *testNode) wantAcknowledged(last uint64, c replica.Condition) {
 		m.t.Fatal(err)
 	}
 	if !slices.ContainsFunc(m.sent, func(a *raftpb.Message) bool {
-		return a.GetType() == raftpb.MsgAppResp && !a.GetReject() && a.GetIndex() == last+1 && a.GetVote() == uint64(c)
+		return a.GetType() == raftpb.MsgAppResp && !a.GetReject() && a.GetIndex() == last+1 && replica.Condition(a.GetVote()) == c
 	}) {
 		m.t.Fatalf("entry %d is not acknowledged with condition %d: %v", last+1, c, m.sent)
 	}

@@ -102,6 +102,7 @@ func (x *fieldIndexer) tick(idle bool, usage DiskUsage) error {
 
 // refresh gives the engine the present definitions, and acts on which partitions are pending.
 func (x *fieldIndexer) refresh() error {
+	x.updateUninformed()
 	if x.set.Version == 0 {
 		return nil
 	}

@@ -9,6 +9,15 @@ import (
 	"github.com/ringkv/ringkv/ring"
 )
 
+// updateUninformed tells each replica whether this node has yet to learn which indexes there are. A new node may get its partitions before
+// its replica of the metadata group.
+func (x *fieldIndexer) updateUninformed() {
+	uninformed := x.set.Version == 0 && x.replicas.placement.state == nil
+	for _, g := range x.replicas.sorted {
+		g.rep.SetUninformed(uninformed && g.id != ring.MetaPartition)
+	}
+}
+
 // updateUnindexed tells each replica whether it lacks an index that has been ready, and notes which indexes this node refuses as a leader.
 // Only the partitions that queries ask count. If the prefix of an index has a complete tag, that is one partition.
 func (x *fieldIndexer) updateUnindexed(incomplete []*fieldindex.Index) {

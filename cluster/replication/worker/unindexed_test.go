@@ -154,3 +154,26 @@ func TestUnindexedReplicaCampaignsLast(t *testing.T) {
 	m.worker.NodeDisconnected(leader.Node())
 	m.wantCampaigns(false, false, false, false, false, false, true, true, true)
 }
+
+// Otherwise it could get a leadership, and refuse queries until its replica of the metadata group arrives.
+func TestNewNodeReportsMissingIndexesUntilItHasTheMetadata(t *testing.T) {
+	m := newTestNode(t)
+	m.openDisks()
+	if err := m.tryOpen(follower.Node()); err != nil {
+		t.Fatal(err)
+	}
+	wantReport := func(when string, unindexed bool) {
+		t.Helper()
+		answers := m.takeMessagesTo(leader)
+		if len(answers) == 0 || (answers[len(answers)-1].GetVote() != 0) != unindexed {
+			t.Errorf("%s, it answers %v", when, answers)
+		}
+	}
+	m.install("first", 20, 3)
+	wantReport("after the installation", true)
+	m.setPlacement(follower, leader, follower, other)
+	m.worker.Tick(m.now)
+	m.worker.Deliver(0, message(raftpb.MsgHeartbeat, leader, 3))
+	m.settle()
+	wantReport("with the metadata of a cluster without indexes", false)
+}
