@@ -180,6 +180,7 @@ func TestStalledClients(t *testing.T) {
 			}
 			_ = conn.Close()
 		}
+		time.Sleep(time.Second) // on synctest's clock; net/http lingers for half of that before it closes a connection with an unread body
 	})
 }
 
