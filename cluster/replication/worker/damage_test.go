@@ -55,13 +55,15 @@ func haltedFollower(t *testing.T) (m *testNode, mend func()) {
 // wantAcknowledged appends the entry after last, and expects its acknowledgement with a condition.
 func (m *testNode) wantAcknowledged(last uint64, c replica.Condition) {
 	m.t.Helper()
+	m.worker.Tick(m.now)
+	report := uint64(c) | 1<<8 // replica.unindexedFlag, since a tick has found that the node has no metadata
 	m.sent = nil
 	m.worker.Deliver(0, appendFrom(4, last, 4, 1, last+1))
 	if err := m.turn(); err != nil {
 		m.t.Fatal(err)
 	}
 	if !slices.ContainsFunc(m.sent, func(a *raftpb.Message) bool {
-		return a.GetType() == raftpb.MsgAppResp && !a.GetReject() && a.GetIndex() == last+1 && replica.Condition(a.GetVote()) == c
+		return a.GetType() == raftpb.MsgAppResp && !a.GetReject() && a.GetIndex() == last+1 && a.GetVote() == report
 	}) {
 		m.t.Fatalf("entry %d is not acknowledged with condition %d: %v", last+1, c, m.sent)
 	}
