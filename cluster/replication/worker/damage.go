@@ -61,6 +61,9 @@ func (w *Worker) UnmarkDamaged(p ring.PartitionID) {
 	case w.replicas.hasLoss(p):
 	case g.halted():
 		err := w.replicas.reopen(g)
+		if err == nil {
+			err = w.fields.refresh() // the replica is a new one, which must know whether it lacks an index
+		}
 		if err == nil && p == ring.MetaPartition {
 			err = w.readState()
 		}

@@ -55,8 +55,7 @@ func haltedFollower(t *testing.T) (m *testNode, mend func()) {
 // wantAcknowledged appends the entry after last, and expects its acknowledgement with a condition.
 func (m *testNode) wantAcknowledged(last uint64, c replica.Condition) {
 	m.t.Helper()
-	m.worker.Tick(m.now)
-	report := uint64(c) | 1<<8 // replica.unindexedFlag, since a tick has found that the node has no metadata
+	report := uint64(c) | 1<<8 // replica.unindexedFlag, since the node has no metadata
 	m.sent = nil
 	m.worker.Deliver(0, appendFrom(4, last, 4, 1, last+1))
 	if err := m.turn(); err != nil {

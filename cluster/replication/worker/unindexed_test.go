@@ -171,6 +171,13 @@ func TestNewNodeReportsMissingIndexesUntilItHasTheMetadata(t *testing.T) {
 	}
 	m.install("first", 20, 3)
 	wantReport("after the installation", true)
+	m.powerCut()
+	if err := m.tryOpen(follower.Node()); err != nil {
+		t.Fatal(err)
+	}
+	m.worker.Deliver(0, message(raftpb.MsgHeartbeat, leader, 3))
+	m.settle()
+	wantReport("after a restart", true)
 	m.setPlacement(follower, leader, follower, other)
 	m.worker.Tick(m.now)
 	m.worker.Deliver(0, message(raftpb.MsgHeartbeat, leader, 3))

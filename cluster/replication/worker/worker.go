@@ -75,6 +75,7 @@ func Open(cfg Config, now time.Duration) (_ *Worker, err error) {
 	if err := w.readState(); err != nil {
 		return nil, err
 	}
+	w.fields.updateUninformed()
 	w.elections.awaitLeaders(w.replicas.sorted, cfg.Log)
 	return w, nil
 }
