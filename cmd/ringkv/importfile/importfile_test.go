@@ -70,6 +70,8 @@ func encoded(t *testing.T, enc encoding.Encoding, text string) string {
 	return b
 }
 
+const syntaxAdvice = "look for a comma after the last item, a comment, or text without quotes, such as NaN or Infinity"
+
 func TestFiles(t *testing.T) {
 	const table = "key,value\na,Grüße\n"
 	unmarked := encoded(t, utf.UTF16(utf.LittleEndian, utf.IgnoreBOM), table)
@@ -170,15 +172,22 @@ func TestFiles(t *testing.T) {
 		{name: "indented by jq", text: "{\n \"key\": \"a\",\n \"value\": \"1\"\n}\n{\n \"key\": \"\"\n}\n", want: `"a"="1"` + "\n5: /key must be 1 to 1024 bytes long"},
 		{name: "lines of old Macs", text: `{"key":"a","value":"1"}` + "\r" + `{"key":"b","value":"2"}` + "\r", want: `"a"="1"` + "\n" + `"b"="2"`},
 		{name: "joined lines", text: `{"key":"a","value":"1"}` + "\n\ufeff" + `{"key":"b","value":"2"}`, want: `"a"="1"` + "\n" + `"b"="2"`},
-		{name: "map", text: `{"a":"1"}`, want: `1: the object has no key: want objects such as {"key":"a","value":"1"}, which "jq to_entries" makes of {"a":"1"}; --key-column names another member`},
+		{name: "map", text: `{"a":"1"}`, want: `1: the object has no key: want objects such as {"key":"a","value":"1"}, ` +
+			`which "jq to_entries" makes of {"a":"1"}; --key-column names another member`},
+		{name: "NaN", text: `{"key":"b","value":{"total":NaN}}`,
+			want: `1: the JSON is malformed at "NaN}}": invalid character 'N' at start of value: ` + syntaxAdvice},
+		{name: "comma in a line", text: `{"key":"b","value":{"total":1,}}`,
+			want: `1: the JSON is malformed at "}}": invalid character '}' at start of string (expecting '"'): ` + syntaxAdvice},
+		{name: "cut line", text: `{"key":"b","value":{"total":1`, want: "1: the JSON is cut off: the line ends inside of it"},
 		{name: "comment", text: "// keys\n[]", err: "line 1: this is a comment"},
 
 		{name: "array", text: `[{"key":"a","value":"8080"},{"key":"b","value":"two","ttl":"1s"}]`, want: `"a"="8080"` + "\n" + `"b"="two" ttl 1s`},
 		{name: "array of PowerShell", text: `[{"Key":"a","Value":"x","TTL":"","ContentType":"a/b"}]`, want: `"a"="x" as a/b`},
 		{name: "member twice", text: `[{"key":"a","value":"1","Value":"2"},{"key":"b","value":"1"}]`, want: "1: /value is repeated\n" + `"b"="1"`},
 		{name: "array of texts", text: `["a"]`, want: `1: want an object, such as {"key":"a","value":"1"}`},
-		{name: "comma at the end", text: "[\n{\"key\":\"a\",\"value\":\"1\"},\n]", want: `"a"="1"`, err: "line 2: invalid character ',' at start of value: look for a comma after"},
-		{name: "fault deep in an element", text: "[\n{\"key\":\"a\",\n\"value\":one}\n]", err: "line 3: invalid character 'o'"},
+		{name: "comma at the end", text: "[\n{\"key\":\"a\",\"value\":\"1\"},\n]", want: `"a"="1"`,
+			err: `line 2: the JSON is malformed at ",": invalid character ','`},
+		{name: "fault deep in an element", text: "[\n{\"key\":\"a\",\n\"value\":one}\n]", err: `line 3: the JSON is malformed at "one}"`},
 		{name: "text after a list", text: "[]\n\ndone", err: "line 3: something follows the end of the JSON"},
 		{name: "two arrays", text: "[]\n[]", err: "line 2: something follows the end of the JSON"},
 		{name: "Consul without flags", text: `[{"key":"a","value":"MQ=="}]`, want: `"a"="MQ=="`, notes: "all values look like base64"},
@@ -211,6 +220,35 @@ func TestFiles(t *testing.T) {
 			}
 			if test.err == "" != (err == nil) || err != nil && !strings.Contains(err.Error(), test.err) {
 				t.Errorf("error %v, want %q", err, test.err)
+			}
+		})
+	}
+}
+
+// A file with other names for the key or the value is no export, so the members of an export mean nothing in it.
+func TestForeignVersionAndEndAreSkipped(t *testing.T) {
+	for name, test := range map[string]struct{ text, want, notes string }{
+		"numeric version": {`{"id":"a","doc":"1","version":3}`, `"a"="1"`, `the member "version"`},
+		"textual version": {`[{"id":"a","doc":"1","Version":"v2"}]`, `"a"="1"`, `the member "Version"`},
+		"end and count":   {`{"id":"a","doc":"1","end":true,"count":5}`, `"a"="1"`, `the member "end"; not imported: the member "count"`},
+		"textual end":     {`{"id":"a","doc":"1","end":"10:30"}`, `"a"="1"`, `the member "end"`},
+		"end without key": {`{"doc":"1","end":"10:30"}`, "1: the object has no id", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := importfile.New(strings.NewReader(test.text), "")
+			r.KeyColumn, r.ValueColumn = "id", "doc"
+			var rows []string
+			for row, err := range r.Rows() {
+				if err != nil || row.Item.Version != 0 {
+					t.Fatalf("error %v, version %d", err, row.Item.Version)
+				}
+				rows = append(rows, show(&row))
+			}
+			if len(rows) != 1 || !strings.HasPrefix(rows[0], test.want) {
+				t.Errorf("rows %q, want %s", rows, test.want)
+			}
+			if notes := strings.Join(r.Notes(), "; "); !strings.Contains(notes, test.notes) {
+				t.Errorf("notes %q, want %q", notes, test.notes)
 			}
 		})
 	}

@@ -44,9 +44,13 @@ func (e *elements) line() int { return e.lineAt(e.InputOffset()) }
 
 // lineAt returns the line of a byte that the decoder has not passed.
 func (e *elements) lineAt(offset int64) int {
+	return 1 + e.lineEnds - bytes.Count(e.from(offset), []byte{'\n'})
+}
+
+// from returns the buffered text from a byte on that the decoder has not passed.
+func (e *elements) from(offset int64) []byte {
 	ahead := e.UnreadBuffer()
-	ahead = ahead[min(max(offset-e.InputOffset(), 0), int64(len(ahead))):]
-	return 1 + e.lineEnds - bytes.Count(ahead, []byte{'\n'})
+	return ahead[min(max(offset-e.InputOffset(), 0), int64(len(ahead))):]
 }
 
 // more reports whether the list, the object or the file goes on. If it fails to read, the next read returns the error.
@@ -97,11 +101,27 @@ func (e *elements) malformed(err error) error {
 	if errors.Is(err, e.readErr) {
 		err = e.readErr
 	} else if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
-		err = fmt.Errorf("%w: look for a comma after the last item, a comment, or text without quotes", syntax.Err)
-		return &LineError{e.lineAt(syntax.ByteOffset), err}
+		return &LineError{e.lineAt(syntax.ByteOffset), syntaxError(syntax.Err, e.from(syntax.ByteOffset))}
 	}
 	next := bytes.TrimLeft(e.UnreadBuffer(), ","+jsonSpace)
 	return atLine(e.lineAt(e.read-int64(len(next))), err)
+}
+
+// syntaxError describes malformed JSON. rest is the text from the fault on.
+func syntaxError(cause error, rest []byte) error {
+	const advice = "look for a comma after the last item, a comment, or text without quotes, such as NaN or Infinity"
+	return fmt.Errorf("the JSON is malformed at %.20q: %w: %s", firstLine(rest), cause, advice)
+}
+
+// malformedValue describes the error that jsontext has returned for one line of JSON.
+func malformedValue(value []byte, err error) error {
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return errors.New("the JSON is cut off: the line ends inside of it")
+	}
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return syntaxError(syntax.Err, value[min(syntax.ByteOffset, int64(len(value))):])
+	}
+	return err
 }
 
 const jsonSpace = " \t\r\n"

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,12 +28,7 @@ type objects struct {
 
 // add yields the row of an object. It returns false to stop.
 func (o *objects) add(line int, object []byte) bool {
-	l, err := api.DecodeExport(object)
-	if (err != nil || l.End == nil && (o.renames() || bytes.Contains(object, []byte(`"count"`)))) && json.Valid(object) { // count belongs to the end
-		if object, err = o.strict(line, object); err == nil {
-			l, err = api.DecodeExport(object)
-		}
-	}
+	l, err := o.decode(line, object)
 	if invalid := (*api.InvalidError)(nil); errors.As(err, &invalid) && invalid.Where == "body" {
 		invalid.Where = "the object"
 	}
@@ -55,6 +51,23 @@ func (o *objects) add(line int, object []byte) bool {
 	return o.yield(Row{line, item, err})
 }
 
+// decode parses a line of an export, or an object of another program.
+func (o *objects) decode(line int, object jsontext.Value) (api.StreamLine, error) {
+	l, err := api.DecodeExport(object)
+	isEnd := l.End != nil && l.Item.Key == nil && l.Item.Value == nil
+	if err == nil && (isEnd || !o.renames() && !bytes.Contains(object, []byte(`"count"`))) { // count belongs to the end
+		return l, nil
+	}
+	if err := object.Compact(); err != nil {
+		return l, malformedValue(object, err)
+	}
+	object, err = o.strict(line, object)
+	if err != nil {
+		return l, err
+	}
+	return api.DecodeExport(object)
+}
+
 const entriesAdvice = `want objects such as {"key":"a","value":"1"}, which "jq to_entries" makes of {"a":"1"}`
 
 // strict rewrites an object of another program for api.DecodeExport: names in lower case, keys and values as strings, and no members
@@ -68,10 +81,11 @@ func (o *objects) strict(line int, object []byte) ([]byte, error) {
 	has := func(name string) bool {
 		return slices.ContainsFunc(members, func(m member) bool { return w.meaning(m.name) == name })
 	}
-	if !has("key") && !has("key_b64") && !has("end") {
+	isEnd := has("end") && !o.renames()
+	if !has("key") && !has("key_b64") && !isEnd {
 		return nil, fmt.Errorf("the object has no %s: %s; --key-column names another member", w.keyName, entriesAdvice)
 	}
-	if o.renames() && !has("value") && !has("value_b64") && !has("end") {
+	if o.renames() && !has("value") && !has("value_b64") {
 		return nil, fmt.Errorf("the object has no %s: name another member with --value-column", w.valueName)
 	}
 	if err := checkRedisObject(members, w); err != nil {
@@ -98,9 +112,14 @@ func (o *objects) strict(line int, object []byte) ([]byte, error) {
 			}
 		case "contenttype", "content-type":
 			name = "content_type"
-		case "key_b64", "value_b64", "version", "ttl_ms", "content_type", "content_type_b64", "end":
+		case "key_b64", "value_b64", "ttl_ms", "content_type", "content_type_b64":
+		case "version", "end":
+			if o.renames() { // an export has no other names for the key and the value
+				o.noteMember(m.name)
+				continue
+			}
 		case "count":
-			if !has("end") {
+			if !isEnd {
 				o.noteMember(m.name)
 				continue
 			}
