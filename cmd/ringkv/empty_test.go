@@ -55,8 +55,10 @@ var emptyFlags = map[string]struct {
 	"touch":  {args: "k --no-ttl", refused: "ttl no-ttl json" + clientFlags + credentialFlags},
 	"txn":    {args: "--put=k=v", refused: "idempotency-key exactly-once literal-keys json" + stepFlags + clientFlags + credentialFlags, absent: "protocol"},
 	"import": {
-		args:    "CSV",
-		refused: "prefix key-column value-column if-absent overwrite as-data skip-bad allow-partial effects ignore-groups dry-run json node" + credentialFlags, absent: "encoding format",
+		args: "CSV",
+		refused: "prefix key-column value-column key-field if-absent overwrite as-data skip-bad allow-partial effects ignore-groups " +
+			"dry-run json node" + credentialFlags,
+		absent: "encoding format",
 	},
 	"lock": {args: "name --wait=0s -- true", emptyArgs: []int{3}, refused: "ttl wait owner json node" + credentialFlags},
 	"restore": {

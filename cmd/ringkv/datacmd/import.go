@@ -25,6 +25,7 @@ type importFlags struct {
 	encoding               string
 	format                 string
 	keyColumn, valueColumn string
+	keyField               string
 	prefix                 string
 	ifAbsent, overwrite    bool
 	asData                 bool
@@ -48,6 +49,11 @@ detects these formats:
 
 If the key and the value have other names in a CSV or JSON file, give these with
 --key-column and --value-column.
+
+With --key-field, the file consists of documents. Each JSON object, or each row
+of a table, is stored whole as JSON under the key in that field. Give a name, or
+a JSON Pointer such as '/_id/$oid'. The cells of a row become strings, and empty
+cells are left out. A document whose key an earlier one has cannot be imported.
 
 Values are stored as they are written: 01067 and 0,5 stay text.
 
@@ -77,7 +83,8 @@ If the file contains a group of the cluster that has not declared its effects,
 the command writes nothing. Name them with --effects.
 
 The import is not atomic. If it fails midway, you can safely run it again. If a
-key occurs more than once, its last row wins, or with --if-absent its first.`
+key occurs more than once in a file of keys and values, its last row wins, or
+with --if-absent its first.`
 
 func (a *app) importCommand() *cobra.Command {
 	var f importFlags
@@ -88,7 +95,7 @@ func (a *app) importCommand() *cobra.Command {
 		Example: cli.Examples(
 			"ringkv import data.ndjson", "ringkv import prices.csv --prefix price/ --dry-run",
 			"ringkv import prices.csv --key-column article --value-column price", "consul kv export | ringkv import - --if-absent",
-			"ringkv import redis://127.0.0.1:6379 --dry-run"),
+			"ringkv import users.json --key-field id --prefix user/", "ringkv import redis://127.0.0.1:6379 --dry-run"),
 		Args: cli.UsageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.ifAbsent && f.overwrite {
@@ -97,7 +104,7 @@ func (a *app) importCommand() *cobra.Command {
 			if redissource.IsURL(args[0]) {
 				return a.importRedis(cmd, &f, args[0])
 			}
-			if err := f.check(); err != nil {
+			if err := f.check(cmd); err != nil {
 				return cli.UsageError(cmd, err)
 			}
 			in, err := a.openImport(cmd.Context(), args[0], f.dryRun)
@@ -113,10 +120,13 @@ func (a *app) importCommand() *cobra.Command {
 	cmd.Flags().StringVar(&f.format, "format", "", "consul: the values are base64, as Consul writes them (default: detected)")
 	cmd.Flags().StringVar(&f.keyColumn, "key-column", "key", "name of the column, or of the JSON member, with the keys")
 	cmd.Flags().StringVar(&f.valueColumn, "value-column", "value", "name of the column, or of the JSON member, with the values")
+	cmd.Flags().StringVar(&f.keyField, "key-field", "",
+		"store each object or row whole, under the key in this field: a name or a JSON Pointer")
 	cmd.Flags().StringVar(&f.prefix, "prefix", "", "prefix to add to every key")
 	cmd.Flags().BoolVar(&f.ifAbsent, "if-absent", false, "skip keys that already exist")
 	cmd.Flags().BoolVar(&f.overwrite, "overwrite", false, "also replace keys that have changed since the export")
-	cmd.Flags().BoolVar(&f.asData, "as-data", false, "import the file as it is written, even if it looks like the output of list")
+	cmd.Flags().BoolVar(&f.asData, "as-data", false,
+		"import the file as it is written, even if it looks like the output of list, or has a row of sums")
 	cmd.Flags().BoolVar(&f.skipBad, "skip-bad", false, "skip and report rows that cannot be imported")
 	cmd.Flags().BoolVar(&f.partial, "allow-partial", false, "import an export of etcd that lacks keys or values, one node of a Redis Cluster, or a Redis that clients write to")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only check the file or the Redis server")
@@ -125,13 +135,20 @@ func (a *app) importCommand() *cobra.Command {
 	return cmd
 }
 
-func (f *importFlags) check() error {
+func (f *importFlags) check(cmd *cobra.Command) error {
+	for _, name := range []string{"key-column", "value-column"} {
+		if f.keyField != "" && cmd.Flags().Changed(name) {
+			return fmt.Errorf("--key-field stores whole documents, and --%s is for a file of keys and values: leave one out", name)
+		}
+	}
 	if _, err := importfile.Encoding(f.encoding); f.encoding != "" && err != nil {
 		return fmt.Errorf("--encoding: %w", err)
 	}
 	switch key, value := strings.TrimSpace(f.keyColumn), strings.TrimSpace(f.valueColumn); {
 	case f.format != "" && !strings.EqualFold(f.format, "consul"):
 		return fmt.Errorf("--format %q: only consul needs this flag. Leave it out: CSV, JSON and exports of etcd are recognised", f.format)
+	case f.keyField != "" && f.format != "":
+		return errors.New("an export of Consul has keys and values, not documents: leave out --key-field or --format")
 	case key == "" || value == "":
 		return errors.New("--key-column and --value-column need the name of a column")
 	case strings.EqualFold(key, value):
@@ -145,7 +162,7 @@ func (f *importFlags) check() error {
 func (f *importFlags) reader(file io.Reader) *importfile.Reader {
 	r := importfile.New(file, f.encoding)
 	r.KeyColumn, r.ValueColumn, r.Consul = f.keyColumn, f.valueColumn, f.format != ""
-	r.AsData = f.asData
+	r.KeyField, r.AsData = f.keyField, f.asData
 	return r
 }
 

@@ -24,7 +24,7 @@ import (
 
 // importRedis imports the keys of a running Redis.
 func (a *app) importRedis(cmd *cobra.Command, f *importFlags, url string) error {
-	for _, name := range []string{"encoding", "format", "key-column", "value-column", "as-data"} {
+	for _, name := range []string{"encoding", "format", "key-column", "value-column", "key-field", "as-data"} {
 		if cmd.Flags().Changed(name) {
 			return cli.UsageError(cmd, fmt.Errorf("--%s applies only to files: leave it out", name))
 		}

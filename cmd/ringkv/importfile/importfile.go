@@ -1,5 +1,6 @@
 // Package importfile reads keys and values from the files of other tools: CSV tables as spreadsheets save them, JSON arrays and lines, the
-// JSON of `consul kv export` and `etcdctl get -w json`, and the lines of `ringkv export`.
+// JSON of `consul kv export` and `etcdctl get -w json`, and the lines of `ringkv export`. It also reads files of documents, whose
+// objects or rows are stored whole.
 //
 // It recognises format and encoding by the contents. It reads a file as a stream, and refuses a row as soon as it is too long. Values are
 // never interpreted: 01067 and 0,5 stay as they are written. Every line with contents becomes a row, or is named in a note or an error.
@@ -57,6 +58,9 @@ type Reader struct {
 	// value. Consul says that the file is an export of Consul, even without flags. Set them before Rows is called.
 	KeyColumn, ValueColumn string
 	Consul                 bool
+	// KeyField says that the file consists of documents, and names the field with their keys: a JSON Pointer, or else the name of a
+	// member or a column. The fields above must then keep their defaults. A row whose key an earlier one has is an error.
+	KeyField string
 	// AsData says that the file means what it says, even if it looks like the output of "ringkv list".
 	AsData bool
 
@@ -93,11 +97,14 @@ func (r *Reader) Rows() iter.Seq2[Row, error] {
 			return
 		}
 		read := r.recognise(text)
+		keys := documentKeys{}
 		err = read(text, func(row Row) bool {
 			if row.Err == nil {
 				row.Err = Check(&row.Item)
 			}
-			if row.Err == nil {
+			if row.Err == nil && r.KeyField != "" {
+				row.Err = keys.add(&row)
+			} else if row.Err == nil {
 				r.noteRepeated(&row)
 			}
 			return yield(row, nil)
@@ -111,7 +118,10 @@ func (r *Reader) Rows() iter.Seq2[Row, error] {
 // errStopped is returned by a format's reader if yield has returned false.
 var errStopped = errors.New("stopped")
 
-const formatConsul = "JSON of consul kv export"
+const (
+	formatConsul = "JSON of consul kv export"
+	formatLines  = "JSON lines"
+)
 
 // recognise returns the reader for the format of text.
 func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) bool) error {
@@ -120,6 +130,10 @@ func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) boo
 	refuse := func(why string) func(*bufio.Reader, func(Row) bool) error {
 		line := 1 + bytes.Count(all[:len(all)-len(begin)], []byte{'\n'})
 		return func(*bufio.Reader, func(Row) bool) error { return &LineError{line, errors.New(why)} }
+	}
+	readArray, readObjects := r.readArray, r.readObjects
+	if r.KeyField != "" {
+		readArray, readObjects = r.readDocuments, r.readDocuments
 	}
 	_, headerErr := findHeader(all, r.wanted())
 	switch {
@@ -141,13 +155,13 @@ func (r *Reader) recognise(text *bufio.Reader) func(*bufio.Reader, func(Row) boo
 		return r.readArray
 	case opens(begin, '[', "{]"), begin[0] == '[' && headerErr != nil:
 		r.format = "JSON array"
-		return r.readArray
+		return readArray
 	case opens(begin, '{', `"}`) && !r.renames() && isEtcd(begin):
 		r.format = "JSON of etcdctl"
 		return r.readEtcd
 	case opens(begin, '{', `"}`), begin[0] == '{' && headerErr != nil:
-		r.format = "JSON lines"
-		return r.readObjects
+		r.format = formatLines
+		return readObjects
 	}
 	r.format = "CSV"
 	return r.readTable
@@ -170,7 +184,7 @@ func Check(it *client.Item) error {
 		return fmt.Errorf("the value of %q is %d bytes long: at most %d are possible", it.Key, len(it.Value), api.DefaultMaxValueBytes)
 	case it.TTL < 0 || it.TTL > api.MaxTTL:
 		return fmt.Errorf("the TTL %v of %q is not from 1ms to 87600h", it.TTL, it.Key)
-	case it.ContentType != "" && !isMediaType(it.ContentType):
+	case it.ContentType != "" && it.ContentType != documentType && !isMediaType(it.ContentType):
 		return fmt.Errorf("the content type %.80q of %q is no media type, such as text/plain", it.ContentType, it.Key)
 	}
 	return nil

@@ -173,7 +173,8 @@ func TestFiles(t *testing.T) {
 		{name: "lines of old Macs", text: `{"key":"a","value":"1"}` + "\r" + `{"key":"b","value":"2"}` + "\r", want: `"a"="1"` + "\n" + `"b"="2"`},
 		{name: "joined lines", text: `{"key":"a","value":"1"}` + "\n\ufeff" + `{"key":"b","value":"2"}`, want: `"a"="1"` + "\n" + `"b"="2"`},
 		{name: "map", text: `{"a":"1"}`, want: `1: the object has no key: want objects such as {"key":"a","value":"1"}, ` +
-			`which "jq to_entries" makes of {"a":"1"}; --key-column names another member`},
+			`which "jq to_entries" makes of {"a":"1"}; --key-column names another member. ` +
+			"To store each object or row whole, name the field with its key by --key-field"},
 		{name: "NaN", text: `{"key":"b","value":{"total":NaN}}`,
 			want: `1: the JSON is malformed at "NaN}}": invalid character 'N' at start of value: ` + syntaxAdvice},
 		{name: "comma in a line", text: `{"key":"b","value":{"total":1,}}`,

@@ -17,12 +17,8 @@ var errLongLine = errors.New("the row is longer than 8 MiB: " + valueLimit)
 
 // readObjects reads JSON objects that follow each other, as `ringkv export` writes them.
 func (r *Reader) readObjects(text *bufio.Reader, yield func(Row) bool) error {
-	read := readLines
-	if begin, _ := text.Peek(text.Size()); !hasObjectPerLine(begin) {
-		read = readStream
-	}
 	o := objects{Reader: r, yield: yield}
-	end, err := read(text, o.add)
+	end, err := readSequence(text, o.add)
 	if err != nil {
 		return err
 	}
@@ -31,6 +27,14 @@ func (r *Reader) readObjects(text *bufio.Reader, yield func(Row) bool) error {
 		yield(Row{Line: end, Err: errors.New(missingEnd)})
 	}
 	return nil
+}
+
+// readSequence calls each for JSON values that follow each other, and returns the line of their end.
+func readSequence(text *bufio.Reader, each valueFunc) (end int, err error) {
+	if begin, _ := text.Peek(text.Size()); !hasObjectPerLine(begin) {
+		return readStream(text, each)
+	}
+	return readLines(text, each)
 }
 
 // hasObjectPerLine reports false if the first object is spread over lines, as jq prints it, or shares its line with the next one.

@@ -20,6 +20,7 @@ const (
 	escapesSign = `"ringkv list --values": its escapes, such as \n, would be stored with their backslashes`
 	tabSign     = `"ringkv list --values": the key is followed by a tab, but the header has another separator`
 	reportSign  = `"ringkv list --column": one field would become the whole value of its key`
+	fieldsSign  = `"ringkv list --column": some fields would replace the whole document`
 	guardSign   = `"ringkv list --column": the apostrophe before =, +, - or @ would be stored too`
 
 	// missingEnd is the error for lines with versions that are not followed by their number.
@@ -28,15 +29,18 @@ const (
 )
 
 // headerAdvice returns the remedy for a table that lacks the wanted columns.
-func headerAdvice(first string) string {
+func headerAdvice(first string, w wanted) string {
 	const rename = "Name two of its columns with --key-column and --value-column"
 	switch {
 	case isReportHeader(strings.Split(first, ",")):
 		return "It looks like the output of --column, which has only some fields of each value. " + copyAdvice
+	case w.whole:
+		return "Name one of its columns with --key-field, or add a first line that names them"
 	case strings.Contains(first, "\t"):
-		return rename + `, or add a first line with key, a tab and value. The output of "ringkv list --values" is not for import. ` + copyAdvice
+		return rename + `, or add a first line with key, a tab and value. The output of "ringkv list --values" is not for import. ` +
+			copyAdvice + ". " + wholeAdvice
 	}
-	return rename + ", or add the line key,value at the top"
+	return rename + ", or add the line key,value at the top. " + wholeAdvice
 }
 
 // checkListing returns an error if a record looks like the output of "ringkv list". written is the record as the file has it. cells is
@@ -54,10 +58,13 @@ func (t *table) listingSign(line int, written string, cells []string) string {
 	key, value, hasTab := strings.Cut(written, "\t")
 	isListed := strings.TrimSpace(key) != "" && !strings.Contains(value, "\t") // a line of a listing has at most one tab
 	isKey := isGoString(key) || !strings.HasPrefix(key, `"`) && strings.IndexByte(key, t.comma) < 0
+	isReport := isReportHeader(cells) || t.comma != ',' && strings.HasPrefix(written, "key,/")
 	switch {
-	case isReportHeader(cells), t.comma != ',' && strings.HasPrefix(written, "key,/"):
+	case isReport && t.whole:
+		return fieldsSign
+	case isReport:
 		return reportSign
-	case line <= t.line:
+	case line <= t.line, t.whole:
 		return ""
 	case isListed && t.comma == '\t' && (hasGoEscapes(key) || hasGoEscapes(value)):
 		return escapesSign

@@ -83,10 +83,10 @@ func (o *objects) strict(line int, object []byte) ([]byte, error) {
 	}
 	isEnd := has("end") && !o.renames()
 	if !has("key") && !has("key_b64") && !isEnd {
-		return nil, fmt.Errorf("the object has no %s: %s; --key-column names another member", w.keyName, entriesAdvice)
+		return nil, fmt.Errorf("the object has no %s: %s; --key-column names another member. %s", w.keyName, entriesAdvice, wholeAdvice)
 	}
 	if o.renames() && !has("value") && !has("value_b64") {
-		return nil, fmt.Errorf("the object has no %s: name another member with --value-column", w.valueName)
+		return nil, fmt.Errorf("the object has no %s: name another member with --value-column. %s", w.valueName, wholeAdvice)
 	}
 	if err := checkRedisObject(members, w); err != nil {
 		return nil, err

@@ -12,14 +12,20 @@ import (
 )
 
 // wanted has the names of the columns or members with the key and the value.
-type wanted struct{ keyName, valueName string }
+type wanted struct {
+	keyName, valueName string
+	whole              bool // the rows are documents, so only the key has a name
+}
 
 func (r *Reader) wanted() wanted {
-	return wanted{cmp.Or(columnName(r.KeyColumn), "key"), cmp.Or(columnName(r.ValueColumn), "value")}
+	if r.KeyField != "" {
+		return wanted{keyName: columnName(keyColumn(r.KeyField)), whole: true}
+	}
+	return wanted{keyName: cmp.Or(columnName(r.KeyColumn), "key"), valueName: cmp.Or(columnName(r.ValueColumn), "value")}
 }
 
 // renames reports whether the caller has named a column.
-func (r *Reader) renames() bool { return r.wanted() != wanted{"key", "value"} }
+func (r *Reader) renames() bool { return r.wanted() != wanted{keyName: "key", valueName: "value"} }
 
 // meaning returns a name in lower case, "key" and "value" for the wanted ones, and "" for a key or a value that is not wanted.
 func (w wanted) meaning(name string) string {
@@ -43,6 +49,9 @@ type columns struct {
 
 // place returns the field of the column with a name in any letter case, nil for other names.
 func (c *columns) place(name string) *int {
+	if c.whole && !isCalled(c.keyName, name) {
+		return nil
+	}
 	switch c.meaning(columnName(name)) {
 	case "key":
 		return &c.key
@@ -57,7 +66,13 @@ func (c *columns) place(name string) *int {
 }
 
 // columnName returns the name in a cell of a header. A cell still has its quotes if a space is before them.
-func columnName(cell string) string { return strings.Trim(strings.TrimSpace(cell), `"`) }
+func columnName(cell string) string {
+	name := strings.TrimSpace(cell)
+	if strings.HasPrefix(name, `"`) {
+		return strings.Trim(name, `"`)
+	}
+	return name
+}
 
 // headerOf returns the columns that a record names, in any order. Otherwise it returns why the record is no header.
 func headerOf(cells []string, w wanted) (columns, error) {
@@ -71,8 +86,11 @@ func headerOf(cells []string, w wanted) (columns, error) {
 			*place = i
 		}
 	}
-	if cols.key < 0 || cols.value < 0 {
+	if cols.key < 0 || cols.value < 0 && !w.whole {
 		return cols, errNoHeader
+	}
+	if w.whole {
+		err = cmp.Or(checkMemberNames(cols.names), err)
 	}
 	return cols, err
 }
@@ -82,8 +100,12 @@ var errNoHeader = errors.New("no header")
 // noHeader returns the error for a file that begins so, and has no header with the wanted columns.
 func noHeader(begin []byte, w wanted) error {
 	first := firstLine(bytes.TrimLeft(begin, jsonSpace))
-	const text = "this is no JSON, and as CSV it lacks a first line that names the columns %s and %s; it begins with %.80q. %s"
-	return fmt.Errorf(text, w.keyName, w.valueName, first, headerAdvice(first))
+	names := "the columns " + w.keyName + " and " + w.valueName
+	if w.whole {
+		names = "the column " + w.keyName
+	}
+	const text = "this is no JSON, and as CSV it lacks a first line that names %s; it begins with %.80q. %s"
+	return fmt.Errorf(text, names, first, headerAdvice(first, w))
 }
 
 // headerRows is how many records are searched for the header. Some tables have a title above it.
@@ -127,7 +149,7 @@ const separatorLine = "sep="
 
 // dialectOf returns the dialect of a header. Spaces belong to cells (RFC 4180, 2.4), unless the header shows that they are layout.
 func dialectOf(comma byte, header []string) dialect {
-	d := dialect{comma: comma, spaceAfter: true}
+	d := dialect{comma: comma, spaceAfter: slices.ContainsFunc(header[1:], isFilled)}
 	for i, cell := range header {
 		if strings.TrimSpace(cell) != "" {
 			d.spaceAfter = d.spaceAfter && (i == 0 || cell[0] == ' ')
@@ -147,6 +169,8 @@ func (r *Reader) readTable(text *bufio.Reader, yield func(Row) bool) error {
 			err = readErr // another encoding may be the reason
 		} else if errors.Is(err, errNoHeader) {
 			err = noHeader(begin, r.wanted())
+		} else {
+			err = &LineError{t.line, err}
 		}
 		return err
 	}
@@ -203,7 +227,15 @@ func isFilled(cell string) bool { return cell != "" }
 
 // looksLikeData reports whether a record above the header has a key and a value, and is no comment or label such as "Exported:".
 func (c *columns) looksLikeData(cells []string) bool {
-	if len(cells) <= max(c.key, c.value) || strings.TrimSpace(cells[c.key]) == "" || strings.TrimSpace(cells[c.value]) == "" {
+	hasText := func(cell string) bool { return strings.TrimSpace(cell) != "" }
+	if len(cells) <= max(c.key, c.value) || !hasText(cells[c.key]) {
+		return false
+	}
+	values := slices.Concat(cells[:c.key], cells[c.key+1:])
+	if !c.whole {
+		values = []string{cells[c.value]}
+	}
+	if !slices.ContainsFunc(values, hasText) {
 		return false
 	}
 	first := strings.TrimSpace(cells[0])
@@ -217,7 +249,7 @@ func (r *Reader) noteHeader(t *table) {
 			ignored = append(ignored, fmt.Sprintf("%q", name))
 		}
 	}
-	if len(ignored) > 0 {
+	if len(ignored) > 0 && !t.whole {
 		r.note("not imported: the columns %s", strings.Join(ignored, ", "))
 	}
 	if t.spaceAfter {
@@ -227,6 +259,13 @@ func (r *Reader) noteHeader(t *table) {
 
 // tableRow fills row from a record below the header. skip says that the record is no row. An error is fatal.
 func (r *Reader) tableRow(t *table, row *Row, cells []string) (skip bool, err error) {
+	if row.Line == t.line+1 && isRule(cells) {
+		r.noteLine(row.Line, "not imported: the rule below the header")
+		return true, nil
+	}
+	if t.whole {
+		return r.documentRow(t, row, cells)
+	}
 	if t.key < len(cells) && t.place(cells[t.key]) != nil {
 		if again, err := headerOf(cells, t.wanted); err == nil {
 			if again.key != t.key || again.value != t.value || again.ttl != t.ttl || again.contentType != t.contentType {
@@ -235,10 +274,6 @@ func (r *Reader) tableRow(t *table, row *Row, cells []string) (skip bool, err er
 			r.noteLine(row.Line, "not imported: the header is repeated")
 			return true, nil
 		}
-	}
-	if row.Line == t.line+1 && isRule(cells) {
-		r.noteLine(row.Line, "not imported: the rule below the header")
-		return true, nil
 	}
 	if row.Err = t.fill(row, cells); row.Err == nil && t.ttl >= 0 && t.ttl < len(cells) {
 		row.Item.TTL, row.Err = r.parseTTL(row.Line, cells[t.ttl])
@@ -272,18 +307,19 @@ func (r *Reader) noteCells(t *table, line int, cells []string) {
 	}
 }
 
+const quoteAdvice = "write a value that contains the separator in quotes"
+
 // fill sets the item of a row from its cells, except for the TTL.
 func (c *columns) fill(row *Row, cells []string) error {
-	const remedy = "write a value that contains the separator in quotes"
 	if len(cells) <= max(c.key, c.value) {
 		return fmt.Errorf("the row has only %d of %d cells", len(cells), len(c.names))
 	}
 	if len(cells) > len(c.names) && slices.ContainsFunc(cells[len(c.names):], isFilled) {
-		return fmt.Errorf("the row has %d cells, but the header %d: %s", len(cells), len(c.names), remedy)
+		return fmt.Errorf("the row has %d cells, but the header %d: %s", len(cells), len(c.names), quoteAdvice)
 	}
 	for i := c.value + 1; i < min(len(cells), len(c.names)); i++ {
 		if c.names[i] == "" && strings.TrimSpace(cells[i]) != "" {
-			return fmt.Errorf("%.20q is in column %d, which has no name: name the column, or %s", cells[i], i+1, remedy)
+			return fmt.Errorf("%.20q is in column %d, which has no name: name the column, or %s", cells[i], i+1, quoteAdvice)
 		}
 	}
 	row.Item.Key, row.Item.Value = cells[c.key], []byte(cells[c.value])
