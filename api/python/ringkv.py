@@ -4559,6 +4559,37 @@ def _batch_result(client: _Requester, op: _Op, result: Dict[str, Any], batch: _A
     return error
 
 
+# ----------------------------------------------------------------------------------------------------------------------------- _closings.py
+# Tells long calls that their client was closed. A closed client still works, so only the calls that began earlier end.
+
+
+class _Closings:
+    """Counts the calls of close, for a client and those that with_prefix has made of it. All threads may use it."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self._running: Set[_Interruption] = set()
+
+    def add(self) -> None:
+        self.count += 1
+        for interruption in list(self._running):
+            interruption.set("the client was closed")
+
+    @contextlib.contextmanager
+    def ending_retries(self, count: int) -> Iterator[None]:
+        """Ends the retries of the block's requests once the client has been closed more than count times."""
+        interruption = _interruption.get() or _Interruption()
+        outer = _interruption.set(interruption)
+        self._running.add(interruption)
+        try:
+            if self.count > count:
+                interruption.set("the client was closed")
+            yield
+        finally:
+            self._running.discard(interruption)
+            _interruption.reset(outer)
+
+
 # -------------------------------------------------------------------------------------------------------------------------------- _group.py
 # The keys that a consumer group stores, and the status of a journal in a group.
 
@@ -6506,86 +6537,6 @@ class _Creation:
             pass  # The index may be building, or the token may not read it. The next poll reports an outage.
 
 
-# -------------------------------------------------------------------------------------------------------------------------- _index_range.py
-# The range of an index that a query or a total selects.
-
-
-_LONGEST_TEXT_BOUND = 256  # Nodes refuse a longer start or end for a field of type text.
-
-
-def _index_operand(value: Operand, what: str) -> str:
-    """Is _operand, but gives a time a form that only a field of type time accepts as a bound.
-
-    In JSON a time is a string, so a field of type text would compare its spelling, and silently select a wrong range. Zeros at the end
-    of the fraction leave the instant unchanged, but make the string too long to bound a text.
-    """
-    if not isinstance(value, datetime):
-        return _operand(value, what)
-    text = _rfc3339(value, what)
-    clock, zone = text[: -len("+00:00")], text[-len("+00:00") :]
-    return json.dumps((clock if "." in clock else clock + ".").ljust(_LONGEST_TEXT_BOUND, "0") + zone)
-
-
-class _IndexRange:
-    """The name of an index, with equal, start and end. Client.query documents them."""
-
-    def __init__(
-        self, client: _IndexClient, verb: str, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand],
-    ) -> None:
-        _check_index_name(name)
-        _require_list(equal, "equal", '["s7"], with values for the leading fields')
-        self._client, self._name = client, name
-        self.op = _quoted(verb, name)  # Errors name the call in this way.
-        values = [_index_operand(value, f"equal[{i}]") for i, value in enumerate(equal)]
-        bounds = _given(start=start, end=end)
-        self._members = {"equal": _json_array(values)} if values else {}
-        self._members.update({member: _index_operand(bound, member) for member, bound in bounds.items()})
-        self._equal_times = {i: values[i] for i, value in enumerate(equal) if isinstance(value, datetime)}
-        self._time_bounds = {f"/{member}": member for member, bound in bounds.items() if isinstance(bound, datetime)}
-        self._bounded_field = len(values)
-
-    def ask(self, request: Callable[[str, Dict[str, str]], Any], deadline: float) -> Tuple[str, Any]:
-        """Calls request with the stored name of the index and the members for the range. Returns that name, and the JSON of the answer."""
-
-        def ask_index(stored: str) -> Tuple[str, Any]:
-            self._check_equal_times(stored, deadline)
-            try:
-                answer = request(stored, self._members)
-            except InvalidRequestError as e:
-                if e._where in self._time_bounds:
-                    raise self._no_time_field(self._time_bounds[e._where], self._bounded_field, e) from None
-                raise
-            self._check_prefix(_from_json(answer, "prefix") or b"")
-            return stored, answer
-
-        return self._client._index_names.ask(self._client._prefix, self._name, ask_index)
-
-    def _check_prefix(self, prefix: bytes) -> None:
-        """Refuses an index that reaches beyond the client's prefix. Its pages, cursors and totals would contain other keys."""
-        if not prefix.startswith(self._client._prefix):
-            raise _beyond_prefix(self.op)
-
-    def _check_equal_times(self, stored: str, deadline: float) -> None:
-        """Checks that each datetime in equal meets a field of type time. It asks for an empty range there, which reads no record."""
-        for i, text in self._equal_times.items():
-            empty_range = {"equal": json.dumps([None] * i), "start": text, "end": text}
-            try:
-                _request_page(self._client, self.op, stored, empty_range, deadline - time.monotonic())
-            except InvalidRequestError as e:
-                if e._where in ("/equal", "/start"):
-                    raise self._no_time_field(f"equal[{i}]", i, e) from None
-                raise
-
-    def _no_time_field(self, what: str, field: int, refusal: InvalidRequestError) -> InvalidRequestError:
-        error = InvalidRequestError(
-            f"{self.op}: {what} is a datetime, so field {field + 1} of the index must have the type time. A query cannot skip a field: "
-            'equal needs a value for each field before the time. "ringkv index list" shows the fields. A field is text unless it was '
-            'created as in "/created:time"'
-        )
-        error.code, error.node = refusal.code, refusal.node
-        return error
-
-
 # ------------------------------------------------------------------------------------------------------------------------------ _listing.py
 # Lists a range of keys page by page.
 
@@ -6680,6 +6631,86 @@ class _Listing:
             members.update(_json_texts(_json_field(name, value, name) if isinstance(value, bytes) else {name: value}))
         request = _Request(self._op, "POST", "/v1/list", headers=headers, timed=not self._snapshot, slow=True)
         return _post_selection(self._client, request, members, timeout)
+
+
+# -------------------------------------------------------------------------------------------------------------------------- _index_range.py
+# The range of an index that a query or a total selects.
+
+
+_LONGEST_TEXT_BOUND = 256  # Nodes refuse a longer start or end for a field of type text.
+
+
+def _index_operand(value: Operand, what: str) -> str:
+    """Is _operand, but gives a time a form that only a field of type time accepts as a bound.
+
+    In JSON a time is a string, so a field of type text would compare its spelling, and silently select a wrong range. Zeros at the end
+    of the fraction leave the instant unchanged, but make the string too long to bound a text.
+    """
+    if not isinstance(value, datetime):
+        return _operand(value, what)
+    text = _rfc3339(value, what)
+    clock, zone = text[: -len("+00:00")], text[-len("+00:00") :]
+    return json.dumps((clock if "." in clock else clock + ".").ljust(_LONGEST_TEXT_BOUND, "0") + zone)
+
+
+class _IndexRange:
+    """The name of an index, with equal, start and end. Client.query documents them."""
+
+    def __init__(
+        self, client: _IndexClient, verb: str, name: str, equal: Sequence[Operand], start: _Omissible[Operand], end: _Omissible[Operand],
+    ) -> None:
+        _check_index_name(name)
+        _require_list(equal, "equal", '["s7"], with values for the leading fields')
+        self._client, self._name = client, name
+        self.op = _quoted(verb, name)  # Errors name the call in this way.
+        values = [_index_operand(value, f"equal[{i}]") for i, value in enumerate(equal)]
+        bounds = _given(start=start, end=end)
+        self._members = {"equal": _json_array(values)} if values else {}
+        self._members.update({member: _index_operand(bound, member) for member, bound in bounds.items()})
+        self._equal_times = {i: values[i] for i, value in enumerate(equal) if isinstance(value, datetime)}
+        self._time_bounds = {f"/{member}": member for member, bound in bounds.items() if isinstance(bound, datetime)}
+        self._bounded_field = len(values)
+
+    def ask(self, request: Callable[[str, Dict[str, str]], Any], deadline: float) -> Tuple[str, Any]:
+        """Calls request with the stored name of the index and the members for the range. Returns that name, and the JSON of the answer."""
+
+        def ask_index(stored: str) -> Tuple[str, Any]:
+            self._check_equal_times(stored, deadline)
+            try:
+                answer = request(stored, self._members)
+            except InvalidRequestError as e:
+                if e._where in self._time_bounds:
+                    raise self._no_time_field(self._time_bounds[e._where], self._bounded_field, e) from None
+                raise
+            self._check_prefix(_from_json(answer, "prefix") or b"")
+            return stored, answer
+
+        return self._client._index_names.ask(self._client._prefix, self._name, ask_index)
+
+    def _check_prefix(self, prefix: bytes) -> None:
+        """Refuses an index that reaches beyond the client's prefix. Its pages, cursors and totals would contain other keys."""
+        if not prefix.startswith(self._client._prefix):
+            raise _beyond_prefix(self.op)
+
+    def _check_equal_times(self, stored: str, deadline: float) -> None:
+        """Checks that each datetime in equal meets a field of type time. It asks for an empty range there, which reads no record."""
+        for i, text in self._equal_times.items():
+            empty_range = {"equal": json.dumps([None] * i), "start": text, "end": text}
+            try:
+                _request_page(self._client, self.op, stored, empty_range, deadline - time.monotonic())
+            except InvalidRequestError as e:
+                if e._where in ("/equal", "/start"):
+                    raise self._no_time_field(f"equal[{i}]", i, e) from None
+                raise
+
+    def _no_time_field(self, what: str, field: int, refusal: InvalidRequestError) -> InvalidRequestError:
+        error = InvalidRequestError(
+            f"{self.op}: {what} is a datetime, so field {field + 1} of the index must have the type time. A query cannot skip a field: "
+            'equal needs a value for each field before the time. "ringkv index list" shows the fields. A field is text unless it was '
+            'created as in "/created:time"'
+        )
+        error.code, error.node = refusal.code, refusal.node
+        return error
 
 
 # -------------------------------------------------------------------------------------------------------------------------------- _query.py
@@ -6784,6 +6815,116 @@ class _Query:
                 "use query_page, list or totals"
             )
         return items
+
+
+# -------------------------------------------------------------------------------------------------------------------------------- _claim.py
+# Takes the due records of an index. The rules are those of the Go SDK.
+
+
+# A dispatcher draws from a page of the oldest due records. A longer page loses fewer races, but makes the order less strict. So the page
+# doubles after a loss, and otherwise shrinks by an eighth.
+_SHORTEST_CLAIM_PAGE = 32
+_CLAIMS_OF_PAGE = 10  # Others claim from the same page, so it soon becomes stale. It serves for at most so many claims.
+_CLAIM_PAGE_LIFE = 0.25  # It also serves for at most so many seconds.
+_CLAIM_REST = 0.25  # A dispatcher that has found too little work rests for so many seconds on average.
+_LONGEST_LEASE = 87600 * 3600
+
+
+class _ClaimClient(_IndexClient, Protocol):
+    _closings: _Closings
+
+
+class _Dispatcher:
+    """One call of Client.claim, which documents the arguments. It sends requests only in attempt, and its caller does the resting."""
+
+    def __init__(self, client: _ClaimClient, index: str, equal: Sequence[Operand], lease: Seconds) -> None:
+        self._op = _quoted("claim", index)
+        _require_list(equal, "equal", '["ready"], with values for the fields before the time')
+        if not 0.001 <= _seconds(lease) <= _LONGEST_LEASE:
+            raise InvalidRequestError(f"{self._op}: lease is {_seconds(lease):g}: pass 0.001 to {_LONGEST_LEASE:,} seconds")
+        # An idempotency key would store a copy of each claimed record for a day. If a response is lost, the lease expires instead.
+        self._client = copy.copy(client)
+        self._client._exactly_once = False
+        self._index = index
+        self._equal = list(equal)
+        self._lease = timedelta(seconds=_seconds(lease))
+        self._closings = client._closings.count
+        self._stored_name = ""  # _steps belongs to the index with this name.
+        self._steps: List[str] = []  # These names lead to the time in a record.
+        self._size = _SHORTEST_CLAIM_PAGE  # The next page has this size.
+        self._drawn: List[Item] = []  # These records of the last page have not been tried.
+        self._drawn_at = 0.0
+        self._short = False  # The last page had all due records.
+        self.misfits = _Misfits(self._op, client._prefix)  # The last page has reported these.
+        self.rest = 0.0  # The caller must rest for so many seconds before the next attempt.
+
+    @property
+    def ended(self) -> bool:
+        return self._client._closings.count > self._closings
+
+    def attempt(self, timeout: Optional[Seconds]) -> Optional[Item]:
+        """Tries to claim one record. It raises only errors that no retry can fix."""
+        self.rest = 0.0
+        try:
+            with self._client._closings.ending_retries(self._closings):
+                return self._draw_and_take(timeout)
+        except (UnavailableError, OutcomeUnknownError, ConflictError):
+            if not self._client._cluster.met and not self.ended:  # The addresses may be wrong.
+                raise
+        self._give_up_page(rests=True)
+        return None
+
+    def _give_up_page(self, rests: bool) -> None:
+        self._drawn = []
+        self.rest = random.uniform(0.5, 1.5) * _CLAIM_REST if rests else 0.0
+
+    def _draw_and_take(self, timeout: Optional[Seconds]) -> Optional[Item]:
+        if not self._drawn or time.monotonic() - self._drawn_at > _CLAIM_PAGE_LIFE:
+            self._draw(timeout)
+        if not self._drawn:
+            self._give_up_page(rests=True)
+            return None
+        try:
+            return self._take(self._drawn.pop(), timeout)
+        except ConditionFailedError as e:
+            if any(failure.section != "if" for failure in e.failed):  # The patch itself has failed, and would fail again.
+                raise
+        self._size = min(2 * self._size, _LARGEST_PAGE)
+        self._give_up_page(rests=self._short)
+        return None
+
+    def _draw(self, timeout: Optional[Seconds]) -> None:
+        """Reads a page, and chooses the records to try. The errors of the query name a missing index, and a field that is no time."""
+        now = datetime.now(timezone.utc)
+        query = _Query(self._client, self._index, self._equal, OMITTED, now, False, (), None, False, self._size, True, None)
+        page, cursor = query.one_page(timeout)
+        if query._stored_name != self._stored_name:
+            self._find_field(query._stored_name, timeout)
+        self.misfits = query.misfits
+        self._drawn = random.SystemRandom().sample(page, min(len(page), _CLAIMS_OF_PAGE))  # Programs may seed random alike.
+        self._drawn_at = time.monotonic()
+        self._short = cursor is None
+        self._size = max(self._size - self._size // 8, _SHORTEST_CLAIM_PAGE)
+
+    @_hooked("claim")
+    def _find_field(self, stored: str, timeout: Optional[Seconds]) -> None:
+        indexes = _send_to_indexes(self._client, _Request(self._op, "GET", _INDEXES), timeout).json()["indexes"]
+        fields = next((index["fields"][len(self._equal) :] for index in indexes if index["name"] == stored), None)
+        if not fields or fields[0]["type"] != "time":
+            raise UnavailableError(f"{self._op}: the node does not list the index yet")
+        self._steps = [step.replace("~1", "/").replace("~0", "~") for step in fields[0]["field"].split("/")[1:]]
+        self._stored_name = stored
+
+    def _take(self, due: Item, timeout: Optional[Seconds]) -> Item:
+        """Begins a lease. Its end has six digits after the second, because Python 3.9 parses only three or six."""
+        patch: Any = (datetime.now(timezone.utc) + self._lease).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+        for name in reversed(self._steps):
+            patch = {name: patch}
+        return self._commit(due.key, Txn(self._client).if_version(due.key, due.version).patch(due.key, patch).get(due.key), timeout)
+
+    @_hooked("patch", "key")
+    def _commit(self, key: str, txn: Txn, timeout: Optional[Seconds]) -> Item:
+        return txn._run(_quoted("claim", key), None, timeout)[-1]
 
 
 # ------------------------------------------------------------------------------------------------------------------------------- _totals.py
@@ -6967,6 +7108,33 @@ class _IndexCalls:
         page = query.one_page(timeout)
         query.misfits.warn()
         return page
+
+    def claim(self: _ClaimClient, index: str, *, equal: Sequence[Operand] = (), lease: Seconds = 30.0) -> Generator[Item, None, None]:
+        """Takes due records of an index, one for each turn of the loop, and waits while there are none.
+
+        equal has values for the leading fields, as in query. The next field must have the type time, and says when a record is due. A
+        record without it is never due. A claim moves that time to the end of the lease, if the record's version is unchanged, and yields
+        the record with its new value and version.
+
+        Each version is claimed at most once, by all callers together. Finish with a write that has if_version=item.version, and that
+        deletes the record or takes it out of the selection. An unfinished record is due again after its lease, by the callers' clocks.
+        Claims are drawn at random from the oldest 32 to 1,000 due records. A waiting caller looks about four times a second.
+
+        Once the client has reached the cluster, the loop outlasts outages. It ends when the client is closed, and raises the errors of
+        query and patch that no retry can fix. Each thread needs a loop of its own.
+        """
+        dispatcher = _Dispatcher(self, index, equal, lease)  # Any close from now on ends the loop, even before its first turn.
+
+        def claims() -> Generator[Item, None, None]:
+            while not dispatcher.ended:
+                item = dispatcher.attempt(None)
+                dispatcher.misfits.warn()
+                if item:
+                    yield item
+                elif not dispatcher.ended:
+                    time.sleep(dispatcher.rest)
+
+        return claims()
 
     def totals(
         self: _IndexClient, prefix: Data = "", *, start: Bound = OMITTED, end: Bound = OMITTED, index: _Omissible[str] = OMITTED,
@@ -7396,6 +7564,7 @@ class Client(_IndexCalls):
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
         self._contention = _Contention()  # shared with the clients of with_prefix
         self._index_names = _IndexNames()  # shared with them too
+        self._closings = _Closings()  # shared with them too
         self._prefix = b""
 
     def __enter__(self) -> Client:
@@ -7405,10 +7574,11 @@ class Client(_IndexCalls):
         self.close()
 
     def close(self) -> None:
-        """Deletes ephemeral keys, closes idle connections, and stops consume and all waiting for locks and builds.
+        """Deletes ephemeral keys, closes idle connections, and stops consume, claim and all waiting for locks and builds.
 
         Watches and held locks stay.
         """
+        self._closings.add()
         for creation in list(self._creations):
             creation.closed.set()
         for worker in list(self._workers):
@@ -7509,6 +7679,16 @@ class Client(_IndexCalls):
         """
         txn = _conditional(self, key, if_version, if_absent, if_exists)
         txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
+        result = txn._run(_quoted("put", key), idempotency_key, timeout)
+        return Written(result[0].version, result.replayed)
+
+    @_hooked("put", "key")
+    def put_json(
+        self, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False, if_version: _Omissible[int] = OMITTED,
+        if_absent: bool = False, if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> Written:
+        """Is put for a dict, a list or any other value, which it stores as JSON. See Txn.put_json."""
+        txn = _conditional(self, key, if_version, if_absent, if_exists).put_json(key, value, ttl=ttl, keep_ttl=keep_ttl)
         result = txn._run(_quoted("put", key), idempotency_key, timeout)
         return Written(result[0].version, result.replayed)
 
@@ -9064,6 +9244,17 @@ class AsyncClient:
         )
         return await self._threads.request(lambda left: put(timeout=left), timeout)
 
+    async def put_json(
+        self, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False, if_version: _Omissible[int] = OMITTED,
+        if_absent: bool = False, if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> Written:
+        """See Client.put_json."""
+        put = functools.partial(
+            self._blocking.put_json, key, _json_copy(value, "value"), ttl=ttl, keep_ttl=keep_ttl, if_version=if_version,
+            if_absent=if_absent, if_exists=if_exists, idempotency_key=idempotency_key,
+        )  # Other tasks may change the value while a thread encodes it, so the thread gets a copy.
+        return await self._threads.request(lambda left: put(timeout=left), timeout)
+
     async def delete(
         self, key: Data, *, if_version: _Omissible[int] = OMITTED, if_exists: bool = False,
         idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
@@ -9177,6 +9368,21 @@ class AsyncClient:
         page = await self._threads.request(query.one_page, timeout)
         query.misfits.warn()
         return page
+
+    def claim(self, index: str, *, equal: Sequence[Operand] = (), lease: Seconds = 30.0) -> AsyncGenerator[Item, None]:
+        """See Client.claim, for async for. It needs no thread while it rests. If a canceled task has just claimed, the lease expires."""
+        dispatcher = _Dispatcher(self._blocking, index, equal, lease)
+
+        async def claims() -> AsyncGenerator[Item, None]:
+            while not dispatcher.ended:
+                item = await self._threads.request(dispatcher.attempt, None)
+                dispatcher.misfits.warn()
+                if item:
+                    yield item
+                elif not dispatcher.ended:
+                    await asyncio.sleep(dispatcher.rest)
+
+        return claims()
 
     async def totals(
         self, prefix: Data = "", *, start: Bound = OMITTED, end: Bound = OMITTED, index: _Omissible[str] = OMITTED,

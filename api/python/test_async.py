@@ -109,7 +109,7 @@ class TestSameInterface(LoopTest):
 
         # These methods drive the steps of the blocking ones, which get the arguments.
         steps = {"list": ringkv._Listing, "entries": ringkv._EntryPages, "consume": ringkv._Worker}
-        steps.update(query=ringkv._Query, query_page=ringkv._Query, totals=ringkv._Total)
+        steps.update(query=ringkv._Query, query_page=ringkv._Query, totals=ringkv._Total, claim=ringkv._Dispatcher)
         translated = {"timeout", "keys", "handle", "on_problem", "stop"}
         kv = self.client("127.0.0.1:1")
         for name in public(ringkv.Client) - {"close", "txn", "run_transaction", "update"}:

@@ -24,7 +24,7 @@ TRACEPARENT = "00-5c1e0a7d93b24f68a1d7c0e4b8f2936a-7d3f19c2e5a8b604-01"
 
 # The public methods that send no request, or only wait for events, or only call methods that reach the hook.
 WITHOUT_HOOK = {
-    "Client": {"close", "with_prefix", "txn", "lock", "consume"},  # test_consume shows that its transactions reach the hook
+    "Client": {"close", "with_prefix", "txn", "lock", "claim", "consume"},  # test_consume shows that its transactions reach the hook
     "Txn": {"get", "list", "otherwise"},
     "Lock": {"check"},
     "Ephemeral": {"check"},
@@ -44,6 +44,7 @@ CALLS = {
     "Client.get_many": lambda kv: kv.get_many(["k", "x"]),
     "Client.put_many": lambda kv: kv.put_many({"k": "1", "x": "2"}),
     "Client.put": lambda kv: kv.put("k", "1"),
+    "Client.put_json": lambda kv: kv.put_json("k", 1),
     "Client.delete": lambda kv: kv.delete("k"),
     "Client.delete_prefix": lambda kv: kv.delete_prefix("k"),
     "Client.touch": lambda kv: kv.touch("k"),

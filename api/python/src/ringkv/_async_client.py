@@ -17,8 +17,9 @@ from ._async_opening import _Opening, _OpeningFeed, _create_ephemeral, _open
 from ._async_threads import _Threads
 from ._async_txn import AsyncTx, AsyncTxn, _call_and_await, _transact
 from ._async_watch import AsyncFollower, AsyncWatch
+from ._claim import _Dispatcher
 from ._client import Client
-from ._encoding import OMITTED, Data, Document, Seconds, T, _Omissible, _bytes, _key_list, _text
+from ._encoding import OMITTED, Data, Document, Seconds, T, _Omissible, _bytes, _json_copy, _key_list, _text
 from ._fields import Operand
 from ._filters import Filter, OnMisfits
 from ._follower import _EntryPages
@@ -117,6 +118,17 @@ class AsyncClient:
             self._blocking.put, key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type, if_version=if_version,
             if_absent=if_absent, if_exists=if_exists, idempotency_key=idempotency_key,
         )
+        return await self._threads.request(lambda left: put(timeout=left), timeout)
+
+    async def put_json(
+        self, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False, if_version: _Omissible[int] = OMITTED,
+        if_absent: bool = False, if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> Written:
+        """See Client.put_json."""
+        put = functools.partial(
+            self._blocking.put_json, key, _json_copy(value, "value"), ttl=ttl, keep_ttl=keep_ttl, if_version=if_version,
+            if_absent=if_absent, if_exists=if_exists, idempotency_key=idempotency_key,
+        )  # Other tasks may change the value while a thread encodes it, so the thread gets a copy.
         return await self._threads.request(lambda left: put(timeout=left), timeout)
 
     async def delete(
@@ -232,6 +244,21 @@ class AsyncClient:
         page = await self._threads.request(query.one_page, timeout)
         query.misfits.warn()
         return page
+
+    def claim(self, index: str, *, equal: Sequence[Operand] = (), lease: Seconds = 30.0) -> AsyncGenerator[Item, None]:
+        """See Client.claim, for async for. It needs no thread while it rests. If a canceled task has just claimed, the lease expires."""
+        dispatcher = _Dispatcher(self._blocking, index, equal, lease)
+
+        async def claims() -> AsyncGenerator[Item, None]:
+            while not dispatcher.ended:
+                item = await self._threads.request(dispatcher.attempt, None)
+                dispatcher.misfits.warn()
+                if item:
+                    yield item
+                elif not dispatcher.ended:
+                    await asyncio.sleep(dispatcher.rest)
+
+        return claims()
 
     async def totals(
         self, prefix: Data = "", *, start: Bound = OMITTED, end: Bound = OMITTED, index: _Omissible[str] = OMITTED,

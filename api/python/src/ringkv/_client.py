@@ -11,6 +11,7 @@ from typing import Any, Callable, ContextManager, Dict, Iterable, Iterator, List
 
 from ._answer import _Answer
 from ._batches import _delete_prefix, _get_each, _many
+from ._closings import _Closings
 from ._cluster import _Cluster
 from ._contention import _Contention
 from ._credentials import _Credentials
@@ -98,6 +99,7 @@ class Client(_IndexCalls):
         self._refusing: Optional[Set[str]] = None  # only in the client of a _many: the nodes to ask last
         self._contention = _Contention()  # shared with the clients of with_prefix
         self._index_names = _IndexNames()  # shared with them too
+        self._closings = _Closings()  # shared with them too
         self._prefix = b""
 
     def __enter__(self) -> Client:
@@ -107,10 +109,11 @@ class Client(_IndexCalls):
         self.close()
 
     def close(self) -> None:
-        """Deletes ephemeral keys, closes idle connections, and stops consume and all waiting for locks and builds.
+        """Deletes ephemeral keys, closes idle connections, and stops consume, claim and all waiting for locks and builds.
 
         Watches and held locks stay.
         """
+        self._closings.add()
         for creation in list(self._creations):
             creation.closed.set()
         for worker in list(self._workers):
@@ -211,6 +214,16 @@ class Client(_IndexCalls):
         """
         txn = _conditional(self, key, if_version, if_absent, if_exists)
         txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
+        result = txn._run(_quoted("put", key), idempotency_key, timeout)
+        return Written(result[0].version, result.replayed)
+
+    @_hooked("put", "key")
+    def put_json(
+        self, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False, if_version: _Omissible[int] = OMITTED,
+        if_absent: bool = False, if_exists: bool = False, idempotency_key: Optional[str] = None, timeout: Optional[Seconds] = None,
+    ) -> Written:
+        """Is put for a dict, a list or any other value, which it stores as JSON. See Txn.put_json."""
+        txn = _conditional(self, key, if_version, if_absent, if_exists).put_json(key, value, ttl=ttl, keep_ttl=keep_ttl)
         result = txn._run(_quoted("put", key), idempotency_key, timeout)
         return Written(result[0].version, result.replayed)
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Iterator, List, Optional, Sequence, Tuple
+import time
+from typing import Generator, Iterator, List, Optional, Sequence, Tuple
 
+from ._claim import _ClaimClient, _Dispatcher
 from ._encoding import OMITTED, Data, Seconds, _Omissible
 from ._fields import Operand
 from ._filters import Filter, OnMisfits
@@ -92,6 +94,33 @@ class _IndexCalls:
         page = query.one_page(timeout)
         query.misfits.warn()
         return page
+
+    def claim(self: _ClaimClient, index: str, *, equal: Sequence[Operand] = (), lease: Seconds = 30.0) -> Generator[Item, None, None]:
+        """Takes due records of an index, one for each turn of the loop, and waits while there are none.
+
+        equal has values for the leading fields, as in query. The next field must have the type time, and says when a record is due. A
+        record without it is never due. A claim moves that time to the end of the lease, if the record's version is unchanged, and yields
+        the record with its new value and version.
+
+        Each version is claimed at most once, by all callers together. Finish with a write that has if_version=item.version, and that
+        deletes the record or takes it out of the selection. An unfinished record is due again after its lease, by the callers' clocks.
+        Claims are drawn at random from the oldest 32 to 1,000 due records. A waiting caller looks about four times a second.
+
+        Once the client has reached the cluster, the loop outlasts outages. It ends when the client is closed, and raises the errors of
+        query and patch that no retry can fix. Each thread needs a loop of its own.
+        """
+        dispatcher = _Dispatcher(self, index, equal, lease)  # Any close from now on ends the loop, even before its first turn.
+
+        def claims() -> Generator[Item, None, None]:
+            while not dispatcher.ended:
+                item = dispatcher.attempt(None)
+                dispatcher.misfits.warn()
+                if item:
+                    yield item
+                elif not dispatcher.ended:
+                    time.sleep(dispatcher.rest)
+
+        return claims()
 
     def totals(
         self: _IndexClient, prefix: Data = "", *, start: Bound = OMITTED, end: Bound = OMITTED, index: _Omissible[str] = OMITTED,
