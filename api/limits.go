@@ -72,13 +72,17 @@ const (
 	// a longer one, and shows other characters as "?".
 	HeaderClient = "Ringkv-Client"
 
+	// HeaderOtherClients is "true" in the response to a request with PriorityBackground, if the node has had other requests for keys within
+	// the last second. Listings and totals do not count.
+	HeaderOtherClients = "Ringkv-Other-Clients"
+
 	// HeaderTraceParent names the caller's trace, as in W3C Trace Context. A node logs it if the request is slow, unless it is malformed.
 	HeaderTraceParent = "Traceparent"
 
 	HeaderLastEventID = "Last-Event-Id" // cursor after which a watch continues
 
 	HeaderIdempotencyKey      = "Idempotency-Key"      // 1 to 256 bytes; repeated transactions with the same key run once
-	HeaderPriority            = "Priority"             // of a transaction, as in RFC 9218
+	HeaderPriority            = "Priority"             // of a request for keys, as in RFC 9218
 	HeaderIdempotencyReplayed = "Idempotency-Replayed" // "true" on the stored response of an earlier request
 )
 
@@ -170,6 +174,6 @@ const (
 	Snapshot Consistency = "snapshot"
 )
 
-// PriorityBackground is the value of HeaderPriority for transactions that nobody waits for, such as those of an import. While a node
-// has other requests, it delays them.
+// PriorityBackground is the value of HeaderPriority for bulk work, such as an import. The node answers with HeaderOtherClients if
+// the client should rest.
 const PriorityBackground = "u=7"

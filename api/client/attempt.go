@@ -226,6 +226,9 @@ func (c *Client) judge(ctx context.Context, cl *call, e *endpoint, resp *respons
 	}
 	if err == nil {
 		e.markAlive()
+		if cl.isBulk {
+			e.noteOtherClients(resp.otherClients == "true")
+		}
 		switch resp.status {
 		case http.StatusOK, http.StatusCreated, http.StatusNoContent, http.StatusNotModified:
 			return attemptResult{resp: resp}

@@ -19,6 +19,7 @@ type bulk struct {
 	c    *Client
 	op   string // as in Error.Op
 	ring *ring.Ring
+	rest *rester
 	// send runs one batch, all or nothing, and calls count.
 	send     func(batch []bulkItem) error
 	progress func(ImportResult) // may be nil
@@ -36,7 +37,7 @@ type bulkItem struct {
 
 // newBulk learns the number of partitions.
 func (c *Client) newBulk(ctx context.Context, op string) (*bulk, error) {
-	b := &bulk{c: c, op: op}
+	b := &bulk{c: c, op: op, rest: c.newRester()}
 	if b.ring = c.topo.Load().ring; b.ring == nil {
 		v, err := fetch[api.Ring](ctx, c, getCall(op, api.PathRing))
 		if err != nil {
@@ -108,18 +109,20 @@ func (b *bulk) transact(ctx context.Context, batch []bulkItem, newKey func(of []
 	return b.keyed(batch, b.commit(ctx, t, newKey))
 }
 
-// commit runs a background transaction. A node that is unavailable or overloaded is asked again for up to maxPending. Errors: *Error.
+// commit runs a transaction when it has its turn. A node that is unavailable or overloaded is asked again for up to maxPending.
+// Errors: *Error.
 //
 // newKey, if not nil, returns the idempotency key for a batch with a given key. Each attempt takes a new one, since refusals are stored too.
 func (b *bulk) commit(ctx context.Context, t *Txn, newKey func(of []byte) string) error {
 	t = b.c.space.txn(t)
 	for n, until := 1, time.Now().Add(maxPending); ; n++ {
-		cl := t.call(ctx, b.op)
-		cl.req.header[api.HeaderPriority] = []string{api.PriorityBackground}
+		cl := t.call(ctx, b.op).asBulk()
 		if newKey != nil {
 			cl.setIdempotencyKey(newKey(t.req.Then[0].Key))
 		}
+		done, began := b.rest.await(ctx), time.Now()
 		_, err := b.c.do(ctx, cl)
+		done(time.Since(began))
 		if err == nil || !isTemporary(err) || time.Now().After(until) || !pauseAfterConflict(ctx, n) {
 			return err
 		}

@@ -32,6 +32,7 @@ type endpoint struct {
 	responded   atomic.Bool  // a response came before the last failure
 	failures    atomic.Int32 // failed attempts in a row
 	probeAt     atomic.Int64 // time of the next probe
+	sharedAt    atomic.Int64 // time of the last response to bulk work, if that said that the node has other clients; else 0
 
 	lanes lanes
 	txns  txnLoad

@@ -62,7 +62,7 @@ const largeTxnBody = 4 << 10
 // admitUndecoded is admitTxn before a large body is decoded. Otherwise 2,000 clients whose requests are refused would use half of the node
 // for decoding. It does nothing if the body may have its own timeout. The caller must call End of the request in any case.
 func admitUndecoded(r *http.Request, body []byte) error {
-	if len(body) < largeTxnBody || isBackground(r.Header) || bytes.Contains(body, []byte(`"timeout"`)) {
+	if len(body) < largeTxnBody || bytes.Contains(body, []byte(`"timeout"`)) {
 		return nil
 	}
 	timeout, err := shortenTimeout(r.Header, api.DefaultTxnTimeout)

@@ -190,30 +190,6 @@ func TestRepeatedWriteOverTheLimitIsNotCalledAborted(t *testing.T) {
 	})
 }
 
-// Beside other requests, background transactions take turns. One that waits for its limit must not have the turn.
-func TestLimitedImportDelaysNoOtherImport(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		n := startSecuredNode(t, withOperator())
-		token := n.createToken(100)
-		n.exhaust(token, 2)
-		background := func(credential string) {
-			header := []string{"Authorization: Bearer " + credential, api.HeaderPriority + ": " + api.PriorityBackground}
-			body := `{"timeout":"30s","then":[{"op":"put","key":"k","value":"1"}]}`
-			if w := do(t, n.s, call{method: "POST", target: api.PathTxn, body: body, header: header}); w.Code != http.StatusOK {
-				t.Errorf("status %d: %s", w.Code, w.Body)
-			}
-		}
-		var limited sync.WaitGroup
-		defer limited.Wait()
-		limited.Go(func() { background(token.Token) })
-		time.Sleep(100 * time.Millisecond)
-		began := time.Now()
-		if background("operator"); time.Since(began) > 500*time.Millisecond {
-			t.Errorf("the other import has waited for %v", time.Since(began))
-		}
-	})
-}
-
 // The limit would hold the calls back for 4 s. They must learn that before they give up their attempts, whether they share requests or not.
 func TestClientHearsOfItsLimitInTime(t *testing.T) {
 	for name, send := range map[string]func(context.Context, *client.Client, string) error{

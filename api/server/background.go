@@ -1,45 +1,50 @@
 package server
 
 import (
-	"context"
 	"net/http"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/load/traffic"
 )
 
 const (
-	// foregroundFor is how long after another client's request background transactions are delayed.
+	// foregroundFor is how long after a request the node says that it has other clients.
 	foregroundFor = time.Second
-	// backgroundRest is how long the node rests after a background transaction, in durations of that transaction. It leaves
-	// most of the node's time to other clients.
-	backgroundRest = 20
-	// maxBackgroundRest limits the rest after a transaction that was slow for another reason, such as an election.
-	maxBackgroundRest = time.Second
+	// foregroundStep is how exact that time is. Requests within one step only read the time, so they do not contend for it.
+	foregroundStep = 10 * time.Millisecond
 )
 
-// backgroundGate delays background transactions, such as those of an import, while the node has other requests. Then it admits one at a
-// time, and rests after each. Without other requests it admits all.
+// foreground tells bulk work whether the node has other clients. It is safe for concurrent use.
 //
-// A low rank in admission cannot replace the rests. It would start a large transaction whenever nothing runs, and most other requests
-// would then wait behind one in the raft log.
-type backgroundGate struct {
-	// requests counts completed requests for single keys and transactions, background ones included. Listings do not count: bulk deletions
-	// list what they delete.
-	requests atomic.Int64
-	admitted atomic.Int64 // completed background transactions
-	turn     chan struct{}
-
-	mu    sync.Mutex // guards the fields below
-	seen  int64      // requests of others at the last check
-	until time.Time  // others count as active until then
+// The client of the bulk work then rests, and the node delays nothing. A delay at the node would come between the client's read and its
+// conditional commit. Beside busy writers, that commit would nearly always fail.
+type foreground struct {
+	born  time.Time
+	until atomic.Int64 // the node has other clients until so long after born
 }
 
-func newBackgroundGate() *backgroundGate { return &backgroundGate{turn: make(chan struct{}, 1)} }
+// note records a request that is no bulk work.
+func (f *foreground) note(now time.Time) {
+	if until := int64(now.Sub(f.born) + foregroundFor); until-f.until.Load() > int64(foregroundStep) {
+		f.until.Store(until)
+	}
+}
+
+// receive records a request for keys. If that is bulk work, it adds api.HeaderOtherClients to the response instead.
+//
+// Listings and totals do not count as other clients, because bulk work lists and counts what it changes.
+func (f *foreground) receive(w http.ResponseWriter, r *http.Request, route string, now time.Time) {
+	switch {
+	case isBackground(r.Header):
+		if int64(now.Sub(f.born)) < f.until.Load() {
+			w.Header().Set(api.HeaderOtherClients, "true")
+		}
+	case route != api.PathKV && route != api.PathList && route != api.PathTotals:
+		f.note(now)
+	}
+}
 
 // isBackground reports whether a request has the lowest urgency of RFC 9218.
 func isBackground(h http.Header) bool {
@@ -51,37 +56,4 @@ func isBackground(h http.Header) bool {
 		}
 	}
 	return false
-}
-
-// errBackground is returned when a background transaction had no turn before its timeout.
-var errBackground = detailed{api.ErrOverloaded, "the node was busy with other requests until the timeout of this background transaction"}
-
-// enter waits until a background transaction may run, or ctx ends. Call leave after it.
-func (g *backgroundGate) enter(ctx context.Context) (leave func(), err error) {
-	if !g.othersActive(time.Now()) {
-		return func() { g.admitted.Add(1) }, nil
-	}
-	traffic.Of(ctx).Release()
-	select {
-	case g.turn <- struct{}{}:
-	case <-ctx.Done():
-		g.admitted.Add(1)
-		return nil, errBackground
-	}
-	began := time.Now()
-	return func() {
-		g.admitted.Add(1)
-		time.AfterFunc(min(backgroundRest*time.Since(began), maxBackgroundRest), func() { <-g.turn })
-	}, nil
-}
-
-// othersActive reports whether the node has had other requests recently.
-func (g *backgroundGate) othersActive(now time.Time) bool {
-	others := g.requests.Load() - g.admitted.Load()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if others > g.seen {
-		g.seen, g.until = others, now.Add(foregroundFor)
-	}
-	return now.Before(g.until)
 }

@@ -1,62 +1,46 @@
-package server
+package server_test
 
 import (
-	"context"
-	"errors"
 	"net/http"
 	"testing"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/client/clienttest"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 )
 
-func TestIsBackground(t *testing.T) {
-	for value, want := range map[string]bool{"u=7": true, "i, u=7": true, "u=3": false, "": false} {
-		if got := isBackground(http.Header{api.HeaderPriority: {value}}); got != want {
-			t.Errorf("%q: %v", value, got)
-		}
+func TestResponsesToBulkWorkTellOfOtherClients(t *testing.T) {
+	const write = `{"then":[{"op":"put","key":"k","value":"1"}]}`
+	bulk := call{method: "POST", target: api.PathTxn, body: write, header: []string{"Priority: i, u=7"}}
+	for name, tc := range map[string]struct {
+		other  call
+		counts bool
+	}{
+		"get":           {call{method: "GET", target: "/v1/kv/k"}, true},
+		"transaction":   {call{method: "POST", target: api.PathTxn, body: write, header: []string{"Priority: u=3"}}, true},
+		"batch":         {call{method: "POST", target: api.PathBatch, body: `{"ops":[{"op":"get","key":"k"}]}`}, true},
+		"query":         {call{method: "POST", target: "/v1/indexes/x/query", body: `{}`}, true},
+		"bulk work":     {bulk, false},
+		"listing":       {call{method: "GET", target: api.PathKV}, false},
+		"total":         {call{method: "POST", target: api.PathTotals, body: `{}`}, false},
+		"monitoring":    {call{method: "GET", target: api.PathCluster}, false},
+		"unknown route": {call{method: "GET", target: "/none"}, false},
+	} {
+		testnet.Run(t, name, func(t *testing.T) {
+			s := clienttest.NewHandler("localhost:1")
+			tells := func(c call) bool { return do(t, s, c).Header().Get(api.HeaderOtherClients) == "true" }
+			if w := do(t, s, bulk); w.Code != http.StatusOK || tells(bulk) || tells(tc.other) {
+				t.Fatalf("at first: %d %v", w.Code, w.Header())
+			}
+			time.Sleep(900 * time.Millisecond)
+			if began := time.Now(); tells(bulk) != tc.counts || tells(bulk) != tc.counts || time.Since(began) > 0 {
+				t.Errorf("want %t without a delay", tc.counts)
+			}
+			time.Sleep(100 * time.Millisecond)
+			if tells(bulk) {
+				t.Error("the other client counts for more than a second")
+			}
+		})
 	}
-}
-
-func TestBackgroundGate(t *testing.T) {
-	testnet.Virtual(t, func(t *testing.T) {
-		g := newBackgroundGate()
-		// run has a transaction that takes a time, and returns how long it had to wait.
-		run := func(takes time.Duration) time.Duration {
-			t.Helper()
-			began := time.Now()
-			leave, err := g.enter(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			waited := time.Since(began)
-			time.Sleep(takes)
-			leave()
-			g.requests.Add(1)
-			return waited
-		}
-		expect := func(when string, got, want time.Duration) {
-			t.Helper()
-			if got != want {
-				t.Errorf("%s: waited %v, want %v", when, got, want)
-			}
-		}
-		const short, slow = 10 * time.Millisecond, 5 * time.Second
-		expect("without other requests", run(short)+run(short), 0)
-		g.requests.Add(1) // of another client
-		expect("the first one", run(short), 0)
-		g.requests.Add(1)
-		expect("after a short one", run(slow), backgroundRest*short)
-		g.requests.Add(1)
-		expect("after a slow one", run(short), maxBackgroundRest)
-		g.requests.Add(1)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-		defer cancel()
-		if _, err := g.enter(ctx); !errors.Is(err, api.ErrOverloaded) {
-			t.Errorf("no turn before the timeout: %v", err)
-		}
-		time.Sleep(maxBackgroundRest + foregroundFor)
-		expect("after the others had gone", run(short), 0)
-	})
 }

@@ -29,8 +29,8 @@ func (h *txnHandler) patch(c *echo.Context) error {
 		return err
 	}
 	held.markTxn(req)
-	h.cfg.extendWriteDeadline(c, longestRun(req, false))
-	out, err := h.run(ctx, traffic.Of(c.Request().Context()), req, false)
+	h.cfg.extendWriteDeadline(c, longestRun(req))
+	out, err := h.run(ctx, traffic.Of(c.Request().Context()), req)
 	markReplayed(c, out != nil && out.Replayed)
 	switch {
 	case out != nil && out.Decision == command.DecideNothing && out.Protected() == nil:

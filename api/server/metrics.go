@@ -23,8 +23,7 @@ type metrics struct {
 	panics   prometheus.Counter
 	unrouted *routeMetrics
 
-	background *backgroundGate
-	monitor    Monitor // nil if the server has none
+	monitor Monitor // nil if the server has none
 }
 
 func newMetrics(f promauto.Factory, monitor Monitor) *metrics {
@@ -44,8 +43,7 @@ func newMetrics(f promauto.Factory, monitor Monitor) *metrics {
 		}),
 		panics: f.NewCounter(prometheus.CounterOpts{Name: "ringkv_http_panics_total", Help: "Panics in request handlers."}),
 
-		background: newBackgroundGate(),
-		monitor:    monitor,
+		monitor: monitor,
 	}
 	m.unrouted = m.route("any", "none")
 	m.unrouted.traced = true // a flood of refused requests is work too
@@ -116,7 +114,6 @@ func (m *routeMetrics) record(status int, took time.Duration) {
 	r := monitor.Request{Failed: status >= http.StatusInternalServerError}
 	if m.timed {
 		r.Took = max(took, 1)
-		m.all.background.requests.Add(1)
 	}
 	r.Refused = writes(m.method, m.route) && (status == http.StatusServiceUnavailable || status == http.StatusInsufficientStorage)
 	if r.Refused {

@@ -502,7 +502,7 @@ paths:
         - $ref: "#/components/parameters/TimeoutMs"
         - name: Priority
           in: header
-          description: As for `POST /v1/txn`. It applies to each transaction.
+          description: As for `POST /v1/txn`.
           schema: {type: string, example: u=7}
       requestBody:
         required: true
@@ -573,7 +573,7 @@ paths:
         - name: Priority
           in: header
           description: |
-            As in RFC 9218. Transactions with `u=7` are delayed while the node has other requests; other values change nothing.
+            As in RFC 9218. `u=7` marks bulk work, which gets `Ringkv-Other-Clients`; other values change nothing.
           schema: {type: string, example: u=7}
       requestBody:
         required: true
@@ -600,6 +600,7 @@ paths:
         "200":
           description: The transaction is committed.
           headers:
+            Ringkv-Other-Clients: {$ref: "#/components/headers/OtherClients"}
             Idempotency-Replayed: {$ref: "#/components/headers/Replayed"}
           content:
             application/json:
@@ -625,6 +626,7 @@ paths:
         "412":
           description: A condition is false and there is no `else`, or an operation failed. Nothing was changed.
           headers:
+            Ringkv-Other-Clients: {$ref: "#/components/headers/OtherClients"}
             Idempotency-Replayed: {$ref: "#/components/headers/Replayed"}
           content:
             application/problem+json:
@@ -3202,6 +3204,9 @@ components:
       example: 29500
     Replayed:
       description: "`true` if this is the stored response to an earlier request with the same idempotency key."
+      schema: {type: string, enum: ["true"]}
+    OtherClients:
+      description: "`true` if the request has `Priority: u=7`, and the node has had other clients within a second. The sender should rest."
       schema: {type: string, enum: ["true"]}
     RetryAfter:
       description: Seconds to wait.

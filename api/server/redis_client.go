@@ -196,6 +196,9 @@ func (c *redisClient) Finished(r session.Report, n int) {
 	status, result := redisStatus(&r)
 	c.metrics.observe(&r, status, n, c.request.Sender.Limit > 0)
 	c.trace(&r, status, n)
+	if r.UsedKeys {
+		c.server.foreground.note(time.Now())
+	}
 	if r.Err != nil && !c.LacksCredential() {
 		c.metrics.unsupported.add(c.server.cfg.Logger, c.addr, r.Err)
 	}

@@ -111,7 +111,7 @@ func (h *txnBatchHandler) readBatch(c *echo.Context, claim *budget.Claim) ([]bat
 
 // start starts the transactions, each of which goes to ended once. It returns how long that takes at most.
 func (h *txnBatchHandler) start(r *http.Request, txns []batchwire.Txn, ended chan<- *batchedTxn) (longest time.Duration) {
-	all, batch, background := make([]batchedTxn, len(txns)), traffic.Of(r.Context()), isBackground(r.Header)
+	all, batch := make([]batchedTxn, len(txns)), traffic.Of(r.Context())
 	for i := range all {
 		t := &all[i]
 		t.head.Index, t.traced.Board, t.traced.Sender = i, batch.Board, batch.Sender
@@ -130,9 +130,9 @@ func (h *txnBatchHandler) start(r *http.Request, txns []batchwire.Txn, ended cha
 			ended <- t
 			continue
 		}
-		longest = max(longest, longestRun(req, background))
+		longest = max(longest, longestRun(req))
 		go func() {
-			h.try(r, t, func() error { return h.run(t, req, background) })
+			h.try(r, t, func() error { return h.run(t, req) })
 			ended <- t
 		}()
 	}
@@ -152,8 +152,8 @@ func (h *txnBatchHandler) try(r *http.Request, t *batchedTxn, step func() error)
 }
 
 // run runs t, and sets its line if it commits.
-func (h *txnBatchHandler) run(t *batchedTxn, req *txn.Request, background bool) error {
-	out, err := h.txns.run(&t.ctx, &t.traced, req, background)
+func (h *txnBatchHandler) run(t *batchedTxn, req *txn.Request) error {
+	out, err := h.txns.run(&t.ctx, &t.traced, req)
 	t.head.Replayed = out != nil && out.Replayed
 	if err != nil {
 		return err
