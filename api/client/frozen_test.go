@@ -129,6 +129,15 @@ var steps = map[string]step{
 	}},
 	"Count":        {call: func(ctx context.Context, c *client.Client) error { _, err := c.Count(ctx, "k"); return err }},
 	"DeletePrefix": {call: func(ctx context.Context, c *client.Client) error { _, err := c.DeletePrefix(ctx, "k"); return err }},
+	"UpdateAll": {call: func(ctx context.Context, c *client.Client) error {
+		return errorOf(c.UpdateAll(ctx, raiseOptions, raise))
+	}},
+	"Claim": {call: func(ctx context.Context, c *client.Client) error {
+		for _, err := range c.Claim(ctx, "none", client.ClaimOptions{}) {
+			return expect(err, api.ErrIndexNotFound)
+		}
+		return errors.New("no error")
+	}},
 	"ListDeletable": {call: func(ctx context.Context, c *client.Client) error {
 		for _, err := range c.ListDeletable(ctx, "k") {
 			return err

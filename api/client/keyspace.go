@@ -62,6 +62,20 @@ func (s keySpace) start(prefix, start string) string {
 	return s.bound(start)
 }
 
+// after returns the caller's name of the first possible key after key. A bound is no longer than a key, so after one of the greatest
+// length it is the next one that is not longer.
+func (s keySpace) after(key string) string {
+	next := []byte(key)
+	for len(next) > 0 && next[len(next)-1] == 0xff {
+		next = next[:len(next)-1]
+	}
+	if len(s)+len(key) < api.MaxKeyBytes || len(next) == 0 {
+		return key + "\x00"
+	}
+	next[len(next)-1]++
+	return string(next)
+}
+
 // short returns the caller's name of a key or lock, "" if it lies outside.
 func (s keySpace) short(full []byte) string {
 	if len(full) < len(s) || string(full[:len(s)]) != string(s) {

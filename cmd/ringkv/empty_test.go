@@ -166,6 +166,9 @@ var emptyFlags = map[string]struct {
 		args: "--index=x", value: "equal",
 		refused: "prefix index equal-null start end group-by of csv json" + filterFlags + clientFlags + credentialFlags,
 	},
+	"update-all": {
+		args: "x/ --copy=/a=/b --progress=u", refused: "prefix progress patch copy dry-run json" + filterFlags + clientFlags + credentialFlags,
+	},
 
 	"serve": {
 		refused: "name data-dir http peer gossip expect partitions replicas weight max-value-bytes dead-after memory-bytes min-free-bytes " +

@@ -35,6 +35,7 @@ var asked = []struct {
 	{command: "list", args: "list"},
 	{command: "count", args: "count"},
 	{command: "totals", args: "totals --group-by /n none/"},
+	{command: "update-all", args: `update-all none/ --progress u --patch {"n":1}`},
 	{command: "du", args: "du"},
 	{command: "index create", args: "index create x --prefix k --field /n"},
 	{command: "index list", args: "index list"},

@@ -21,6 +21,9 @@ func CheckPointer(pointer []byte) error {
 	return err
 }
 
+// Steps returns the unescaped steps of a pointer. Its errors are those of CheckPointer.
+func Steps(pointer string) ([]string, error) { return parsePointer([]byte(pointer)) }
+
 // parsePointer returns the unescaped steps of a pointer.
 func parsePointer(pointer []byte) ([]string, error) {
 	switch {

@@ -1,5 +1,5 @@
 // Package keycmd owns the commands that read and write keys: get, put, touch, delete, list, count, totals, du, index, query, watch, tail,
-// journal, group, txn and lock.
+// journal, group, txn, update-all and lock.
 //
 // They reach a cluster only through package client.
 package keycmd
@@ -18,6 +18,6 @@ func AddCommands(root *cobra.Command, shared *cli.App) {
 	a := &app{shared}
 	cli.AddTo(root, cli.GroupKeys, a.getCommand(), a.putCommand(), a.touchCommand(), a.deleteCommand(), a.listCommand(),
 		a.countCommand(), a.totalsCommand(), a.indexCommand(), a.queryCommand(), a.watchCommand(), a.tailCommand(), a.journalCommand(),
-		a.groupCommand(), a.txnCommand(), a.lockCommand())
+		a.groupCommand(), a.txnCommand(), a.updateAllCommand(), a.lockCommand())
 	cli.AddTo(root, cli.GroupLook, a.duCommand())
 }

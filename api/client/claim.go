@@ -1,0 +1,178 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/internal/fieldindex"
+	"github.com/ringkv/ringkv/internal/jsondoc"
+)
+
+// ClaimOptions says which records Claim takes, and for how long.
+type ClaimOptions struct {
+	// Equal has the values of the leading fields of the index, as in QueryOptions. The next field must have the type time, and says when a
+	// record is due. A record without it is never due.
+	Equal []any
+	// Lease is how long a claimed record is not due. Default 30 s.
+	Lease time.Duration
+}
+
+const (
+	opClaim      = "claim"
+	defaultLease = 30 * time.Second
+
+	// A dispatcher draws from a page of the oldest due records. A longer page means fewer lost races, and a less strict order. So the page
+	// doubles after a loss, and otherwise shrinks by an eighth.
+	minClaimPage, maxClaimPage = 32, api.MaxListLimit
+	// Others claim from the same page, so it soon becomes stale. It serves for at most so many claims, and so long.
+	claimsOfPage  = 10
+	claimPageLife = 250 * time.Millisecond
+	// claimRest is the mean rest of a dispatcher that has found too little work.
+	claimRest = 250 * time.Millisecond
+)
+
+// Claim takes due records of an index, one for each turn of the loop, and waits while there are none. It moves a record's time to the end
+// of the lease, if its version is unchanged, and returns the record with its new value and version.
+//
+// Each version is claimed at most once, by all callers together. Finish with a write that is conditional on the returned version, and that
+// deletes the record or takes it out of the selection. A record that is not finished is due again after its lease, by the clocks of the
+// callers. Claims are drawn at random from the oldest 32 to 1,000 due records, so there is no strict order. A waiting caller looks for
+// records about four times a second.
+//
+// Claim outlasts outages, and ends only with ctx or an error, which is the last element. Errors: *Error; ErrInvalid if the field after
+// Equal is no time; those of QueryPage and of Patch.
+func (c *Client) Claim(ctx context.Context, index string, opts ClaimOptions) iter.Seq2[Item, error] {
+	return func(yield func(Item, error) bool) {
+		d := dispatcher{c: c, index: index, equal: opts.Equal, lease: cmp.Or(opts.Lease, defaultLease), size: minClaimPage}
+		if d.lease < time.Millisecond {
+			yield(Item{}, &Error{Op: opClaim, Err: &api.InvalidError{Where: "Lease", Detail: fmt.Sprintf("is %v: give at least 1ms", d.lease)}})
+			return
+		}
+		for {
+			item, err := d.next(ctx)
+			if !yield(item, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// dispatcher is one loop over Claim.
+type dispatcher struct {
+	c     *Client
+	index string
+	equal []any
+	lease time.Duration
+	field []string // the steps to the time; nil until the index is known
+
+	size    int    // of the next page
+	drawn   []Item // from the last page, and not yet tried
+	drawnAt time.Time
+	short   bool // the last page had all due records
+}
+
+// next waits for a claim.
+func (d *dispatcher) next(ctx context.Context) (Item, error) {
+	for ctx.Err() == nil && d.c.lifetime.Err() == nil {
+		item, rests, err := d.try(ctx)
+		switch {
+		case item.Version != 0:
+			return item, nil
+		case err != nil && ctx.Err() == nil && !isTransient(err) && !errors.Is(err, ErrUnknownOutcome):
+			return Item{}, err
+		case err != nil || rests: // if a claim with an unknown outcome has succeeded, its lease ends
+			d.drawn = nil
+			d.rest(ctx)
+		}
+	}
+	return Item{}, &Error{Op: opClaim, Err: d.c.whyStopped(ctx)}
+}
+
+func (d *dispatcher) rest(ctx context.Context) {
+	select {
+	case <-time.After(claimRest/2 + rand.N(claimRest)):
+	case <-ctx.Done():
+	case <-d.c.lifetime.Done():
+	}
+}
+
+// try makes one attempt. If it claims nothing, rests says that there is too little work for all dispatchers.
+func (d *dispatcher) try(ctx context.Context) (_ Item, rests bool, _ error) {
+	if len(d.drawn) == 0 || time.Since(d.drawnAt) > claimPageLife {
+		if err := d.draw(ctx); err != nil || len(d.drawn) == 0 {
+			return Item{}, true, err
+		}
+	}
+	due := d.drawn[0]
+	d.drawn = d.drawn[1:]
+	claimed, err := d.c.Patch(ctx, due.Key, d.patch(), IfMatch(due.Version))
+	if errors.Is(err, ErrConditionFailed) || errors.Is(err, ErrNotFound) {
+		d.drawn = nil
+		d.size = min(2*d.size, maxClaimPage)
+		return Item{}, d.short, nil
+	}
+	return Item{Key: due.Key, Value: claimed.Value, Version: claimed.Version}, false, err
+}
+
+// draw reads a page, and chooses the records to try.
+func (d *dispatcher) draw(ctx context.Context) (err error) {
+	if d.field == nil {
+		if d.field, err = d.findField(ctx); err != nil {
+			return err
+		}
+	}
+	size := d.size
+	page, cursor, err := d.c.QueryPage(ctx, d.index, QueryOptions{Equal: d.equal, End: time.Now(), KeysOnly: true, PageSize: size})
+	rand.Shuffle(len(page), func(i, j int) { page[i], page[j] = page[j], page[i] })
+	d.drawn = page[:min(len(page), claimsOfPage)]
+	d.drawnAt = time.Now()
+	d.short = cursor == ""
+	d.size = max(size-size/8, minClaimPage)
+	return err
+}
+
+// patch returns the patch that begins a lease now. Python 3.9 parses a fraction only if it has three or six digits.
+func (d *dispatcher) patch() any {
+	var patch any = time.Now().Add(d.lease).UTC().Format("2006-01-02T15:04:05.000000Z")
+	for _, name := range slices.Backward(d.field) {
+		patch = map[string]any{name: patch}
+	}
+	return patch
+}
+
+// findField returns the steps to the field that says when a record is due. A query comes first, because the list of indexes does
+// not say why it lacks one.
+func (d *dispatcher) findField(ctx context.Context) (_ []string, err error) {
+	ctx, o := d.c.observe(ctx, opClaim, "")
+	defer o.end(&err)
+	if _, err := d.c.queryPage(ctx, d.index, &QueryOptions{KeysOnly: true, Limit: 1}); err != nil {
+		return nil, err
+	}
+	list, err := d.c.allIndexes(ctx, opClaim)
+	for _, name := range [...]string{d.c.space.indexName(d.index), d.index} {
+		i := slices.IndexFunc(list, func(s api.IndexStatus) bool { return s.Name == name })
+		if i < 0 {
+			continue
+		}
+		if rest := list[i].Fields[min(len(d.equal), len(list[i].Fields)):]; len(rest) > 0 && rest[0].Type == string(fieldindex.Time) {
+			return jsondoc.Steps(rest[0].Field)
+		}
+		const text = "%w: in the index %s, the field after Equal must have the type time. Equal has %d values, and the fields are %v"
+		return nil, &Error{Op: opClaim, Err: fmt.Errorf(text, ErrInvalid, d.index, len(d.equal), shortForms(list[i].Fields))}
+	}
+	return nil, cmp.Or(err, error(&Error{Op: opClaim, Err: fmt.Errorf("%w: the node does not list the index %s yet", ErrUnavailable, d.index)}))
+}
+
+func shortForms(fields []api.IndexField) (forms []string) {
+	for _, f := range fields {
+		forms = append(forms, f.Field+":"+cmp.Or(f.Type, string(fieldindex.Text)))
+	}
+	return forms
+}
