@@ -31,6 +31,7 @@ import concurrent.futures
 import contextlib
 import contextvars
 import copy
+import dataclasses
 import email.utils
 import enum
 import functools
@@ -77,7 +78,7 @@ __all__ = [
     "IndexNotFoundError", "IndexStatus", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem", "KeyLostError",
     "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "MisfitWarning", "MisfitsError", "NotAJournalError", "NotJSONError",
     "OMITTED", "OutcomeUnknownError", "Position", "ProtectedError", "RestoreIncompleteError", "TotalsGroup", "TrimResult", "TrimmedError",
-    "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "Tx", "Txn", "TxnResult", "UnavailableError", "UpdateAllStatus", "Watch", "Written",
 ]
 
 
@@ -113,7 +114,7 @@ class Failure:
 class Error(Exception):
     """Base of all errors here. The call has changed nothing, except after an OutcomeUnknownError, and for calls that work in steps.
 
-    These are put_many, delete_prefix, trim, delete_journal, consume and create_index.
+    These are put_many, delete_prefix, update_all, trim, delete_journal, consume and create_index.
     """
 
     code = ""  # of the HTTP API: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md
@@ -666,6 +667,17 @@ class DeleteJournalResult:
     future_stamp: Optional[datetime] = None  # its stamp
 
 
+@dataclass(frozen=True)
+class UpdateAllStatus:
+    """How far a change by Client.update_all is. Only on_progress gets the estimates left and time_left, and only if they are known."""
+
+    changed: int  # All calls with this progress key have changed so many records.
+    earlier: int  # This part of changed is from before this call.
+    was_complete: bool  # The change was complete before this call, which has therefore done nothing.
+    left: Optional[int] = None  # So many records are still to be passed to the function.
+    time_left: Optional[float] = None  # seconds
+
+
 def _version(item: Optional[Item]) -> int:
     return item.version if item else 0
 
@@ -822,6 +834,13 @@ def _reported(hook: Callable[[Call], ContextManager[object]], call: Call) -> Ite
                 call.outcome = "aborted"
     if call.error is not None:
         raise call.error
+
+
+@contextlib.contextmanager
+def _reporting(hook: Optional[Callable[[Call], ContextManager[object]]], call: Call) -> Iterator[None]:
+    """Runs a block as one call, which reaches the hook if there is one. It is for methods that cannot use _hooked."""
+    with _reported(hook, call) if hook else contextlib.nullcontext(), _inside(call if hook else None):
+        yield
 
 
 def _hooked(op: str, key: str = "") -> Callable[[Method], Method]:
@@ -1268,6 +1287,8 @@ class _Node:
         self.failures = 0  # in a row
         self.heard = 0.0  # when it last answered
         self.retry_at = 0.0  # until then, others are asked first
+        self.bulk_at = -math.inf  # It was last chosen for bulk work then.
+        self.shared_at = -math.inf  # This is the time of its last response to bulk work, if that has reported other clients.
 
     def unspecified(self) -> bool:
         """Whether the address says only that the node listens everywhere."""
@@ -1476,6 +1497,7 @@ def _exchange(
 # Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
 _DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")
 _LEARN = 30.0  # how often to ask for the members of the cluster
+_BULK_SHUNS = 60.0  # Bulk work avoids a failed node for so many further seconds, because a firewall may hide it for ever.
 
 
 class _Cluster:
@@ -1512,14 +1534,22 @@ class _Cluster:
             headers["Ringkv-Client"] = self._name
         return headers
 
-    def choose(self, tried: Set[_Node]) -> _Node:
-        """The next node for a request: one that has answered last time, if possible."""
+    def choose(self, tried: Set[_Node], bulk: bool = False) -> _Node:
+        """The next node for a request: one that has answered last time, if possible.
+
+        Bulk work takes the nodes in turn, because each reports only its own other clients.
+        """
         known = self.nodes if self.id else self._in_order
         nodes = [n for n in known if n not in tried]
         if not nodes:
             tried.clear()
             nodes = known
         now = time.monotonic()
+        if bulk and self.id and not self._direct:
+            if usable := [n for n in nodes if not n.failures or now > n.retry_at + _BULK_SHUNS]:
+                node = min(usable, key=lambda n: n.bulk_at)
+                node.bulk_at = now
+                return node
         return min(nodes, key=lambda n: max(n.retry_at - now, 0.0))
 
     def check(self, node: _Node, answer: _Answer, headerless: bool, deadline: float) -> None:
@@ -3499,6 +3529,11 @@ class _Runs:
         if self.reservation and len(keys) == 1 and keys[0].kind == "key" and 2 * self._computed <= _RESERVATION_TTLS[0]:
             self._contention.mark_hot(self._client._prefix + keys[0].name)
 
+    def reserve_key(self, key: bytes, computed: float) -> None:
+        """Reserves one key for a caller that has no function, and needs computed seconds before its commit."""
+        self._computed = computed
+        self._ask([_ReservedKey("key", key)])
+
     def _ask(self, keys: List[_ReservedKey]) -> None:
         """Asks for a reservation that outlasts the function. If none can, the other writers would wait in vain."""
         began = time.monotonic()
@@ -4119,6 +4154,71 @@ class _EntryPages:
         return page
 
 
+# --------------------------------------------------------------------------------------------------------------------------------- _bulk.py
+# Makes bulk work yield to the other clients of the cluster. The rules are those of the Go SDK.
+
+
+_REST_FACTOR = 4  # Bulk work rests so many times as long as its last commit took.
+_LONGEST_REST = 5.0  # This limits the rest after a commit that was slow for another reason, such as an election.
+_SHARED_FOR = 2 * _LONGEST_REST  # A node's report of other clients counts for so long, unless the node responds again.
+
+_is_bulk: contextvars.ContextVar[bool] = contextvars.ContextVar("ringkv bulk", default=False)
+
+
+@contextlib.contextmanager
+def _as_bulk() -> Iterator[None]:
+    """Marks the requests of a block as bulk work. Nodes do not take them for another client, and say whether they have any."""
+    token = _is_bulk.set(True)
+    try:
+        yield
+    finally:
+        with contextlib.suppress(ValueError):  # Python destroys a task of a closed loop outside that task's context.
+            _is_bulk.reset(token)
+
+
+class _Rester:
+    """Paces one piece of bulk work. While a node has other clients, the work rests after each commit. All threads may use it."""
+
+    def __init__(self, cluster: _Cluster) -> None:
+        self._cluster = cluster
+        self._rested = 0.0  # The rest for the last commit ends then.
+        self._turn = threading.Lock()
+
+    def has_other_clients(self) -> bool:
+        return any(time.monotonic() - node.shared_at < _SHARED_FOR for node in self._cluster.nodes)
+
+    def seconds(self) -> float:
+        """Returns how long the work must rest before it prepares its next commit."""
+        return max(self._rested - time.monotonic(), 0.0) if self.has_other_clients() else 0.0
+
+    def rest(self) -> None:
+        """Rests in this thread. The cancellation of its task ends the rest."""
+        if interruption := _interruption.get():
+            interruption.event.wait(self.seconds())
+        else:
+            time.sleep(self.seconds())
+
+    @contextlib.contextmanager
+    def committing(self) -> Iterator[None]:
+        """Measures a commit, even one that fails."""
+        began = time.monotonic()
+        try:
+            yield
+        finally:
+            now = time.monotonic()
+            self._rested = now + min(_REST_FACTOR * (now - began), _LONGEST_REST)
+
+    @contextlib.contextmanager
+    def turn(self) -> Iterator[None]:
+        """Rests, and then runs a block that commits. While a node has other clients, only one thread at a time does so."""
+        with contextlib.ExitStack() as stack:
+            if self.has_other_clients():
+                stack.enter_context(self._turn)
+            self.rest()
+            with self.committing():
+                yield
+
+
 # ------------------------------------------------------------------------------------------------------------------------------ _misfits.py
 # Tells the program about misfits: records that might match a request, but have a field that does not fit its type.
 
@@ -4146,6 +4246,11 @@ class _Misfits:
         found = answer.get("misfits", {})
         self._count = min(self._count + int(found.get("count", 0)), _MOST_MISFITS)
         self._key = self._key or _short(self._prefix, found)
+
+    def include(self, page: _Misfits, keys: Sequence[str]) -> None:
+        """Counts the misfits that a node has reported for a page, and further keys that the client has found there."""
+        self._count = min(self._count + page._count + len(keys), _MOST_MISFITS)
+        self._key = self._key or page._key or next(iter(keys), "")
 
     def warn(self, ended: bool = True) -> None:
         """Warns of the first misfits at once, because the program may leave its loop. It warns of further ones when the call has ended.
@@ -4442,6 +4547,7 @@ def _get_each(
     return _many(client, "get_many", ops, item, alone, timeout)
 
 
+@_as_bulk()
 def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds]) -> int:
     """See Client.delete_prefix. It lists the keys twice, so that it needs no memory for them."""
     if not _bytes(prefix, "prefix"):
@@ -4452,6 +4558,7 @@ def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds
             f'{op}: {protected.key!r:.80} belongs to a journal or a consumer group: first use delete_journal, or "ringkv group delete"'
         )
     listing, gone = client.list(prefix, keys_only=True, timeout=timeout), 0
+    rester = _Rester(client._cluster)
     items: Sequence[Item]
 
     def delete(kv: _BatchClient, i: int, left: float) -> bool:
@@ -4464,7 +4571,8 @@ def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds
 
     while items := list(itertools.islice(listing, 1000)):
         ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
-        gone += sum(_all(_many(client, op, ops, lambda _, result: True, delete, timeout)))
+        with rester.turn():
+            gone += sum(_all(_many(client, op, ops, lambda _, result: True, delete, timeout)))
     return gone
 
 
@@ -5454,6 +5562,7 @@ class _GroupStart:
         batches: Deque[List[_Status]] = collections.deque()
         errors: List[BaseException] = []
         threads: List[threading.Thread] = []
+        rester = _Rester(self._client._cluster)
 
         def place() -> None:
             try:
@@ -5462,7 +5571,9 @@ class _GroupStart:
                         batch = batches.popleft()
                     except IndexError:
                         return
-                    self._place(definition, batch)
+                    with _as_bulk(), rester.turn():
+                        if not ended.is_set():
+                            self._place(definition, batch)
             except BaseException as e:
                 errors.append(e)
 
@@ -6576,11 +6687,18 @@ class _Listing:
         self._op = _quoted("list", prefix)
         self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
         self.misfits = _Misfits(self._op, client._prefix)
+        self.cursor = ""  # It continues after the last page.
         self.ended = self._wanted <= 0
 
-    def next_page(self, timeout: Optional[Seconds]) -> List[Item]:
+    def continue_at(self, cursor: str) -> None:
+        """Continues after a page of a listing with the same arguments. The cursor "" changes nothing."""
+        self.cursor = cursor
+        if cursor:
+            self._params = {"cursor": cursor}
+
+    def next_page(self, timeout: Optional[Seconds], size: int = _PAGE) -> List[Item]:
         """Returns the next items. A page may be empty although the listing has not ended."""
-        self._params["limit"] = int(min(self._wanted, _LARGEST_PAGE if self._snapshot else _PAGE))
+        self._params["limit"] = int(min(self._wanted, _LARGEST_PAGE if self._snapshot else size))
         page = self._request_page(timeout)
         self.misfits.add(page)
         if self._misfits_fail and "misfits" in page:  # Only a stream has them then.
@@ -6589,9 +6707,8 @@ class _Listing:
         if len(items) > self._wanted:
             del items[int(self._wanted) :]
         self._wanted -= len(items)
-        cursor = page.get("next_cursor") or ""
-        self._params = {"cursor": cursor}
-        self.ended = self._wanted < 1 or not cursor
+        self.continue_at(page.get("next_cursor") or "")
+        self.ended = self._wanted < 1 or not self.cursor
         return items
 
     def _items(self, page: Dict[str, Any]) -> Iterator[Item]:
@@ -7440,9 +7557,10 @@ class _Sender:
     def _ask(self, call: _Call) -> Optional[_Answer]:
         """Makes attempts until one has the result, or returns None if the next one needs a pause."""
         request = call.request
+        bulk = _is_bulk.get()
         while True:
             call.check_interruption()
-            node = self._cluster.choose(call.tried)
+            node = self._cluster.choose(call.tried, bulk)
             call.tried.add(node)
             call.attempts += 1
             _attempted(call.attempts, node.address)
@@ -7450,6 +7568,8 @@ class _Sender:
             token = call.token = newest if call.may_use(newest) else call.token
             own = self._cluster.headers(node, token)
             headers = {**request.headers, **own}
+            if bulk:
+                headers["Priority"] = "u=7"
             try:
                 connection = node.connect(call.deadline, own, self._cluster.follow)
                 if request.wait or not request.repeat and time.monotonic() - connection.used > 1:
@@ -7494,6 +7614,8 @@ class _Sender:
                         call.not_reached(node, _WrongCluster())
                         continue
                     node.answered()
+                    if bulk:
+                        node.shared_at = time.monotonic() if answer.headers.get("Ringkv-Other-Clients") == "true" else -math.inf
                     self._cluster.met, answer.node, answer.token = True, node.address, token
                     if self._credentials.replaced(token, answer.status) and call.may_use(self._credentials.token):
                         if request.wait:
@@ -7505,11 +7627,474 @@ class _Sender:
             return None
 
 
+# --------------------------------------------------------------------------------------------------------------------------- _exact_json.py
+# Keeps the digits of the numbers that the function of update_all copies from a record into its patch.
+
+
+class _StoredFloat(float):
+    """A float that remembers its digits. Arithmetic gives an ordinary float."""
+
+    digits: str
+
+    def __repr__(self) -> str:
+        return self.digits
+
+
+def _stored_float(digits: str) -> float:
+    number = float(digits)
+    if repr(number) == digits:
+        return number
+    stored = _StoredFloat(number)
+    stored.digits = digits
+    return stored
+
+
+def _refuse_constant(name: str) -> None:
+    raise ValueError(f"{name} is not JSON")
+
+
+_EXACT_DECODER = json.JSONDecoder(parse_float=_stored_float)
+_CHECKING_DECODER = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=_refuse_constant)
+_PLAIN_ENCODER = json.JSONEncoder(ensure_ascii=False)
+
+
+class _ExactItem(Item):
+    """A record as the function of update_all gets it."""
+
+    def json(self) -> Any:
+        return _EXACT_DECODER.decode(self.text)
+
+
+def _is_json_object(value: bytes) -> bool:
+    try:
+        return isinstance(_CHECKING_DECODER.decode(value.decode()), dict)
+    except (ValueError, RecursionError):
+        return False
+
+
+def _exact_text(value: Any, what: str) -> str:
+    """Returns the JSON text of a value, by the rules of _json_copy. json.dumps would round a _StoredFloat."""
+    if isinstance(value, _StoredFloat):
+        return value.digits
+    if isinstance(value, dict):
+        names = value if all(isinstance(name, str) for name in value) else _json_copy(dict.fromkeys(value), what)
+        members = (f"{_PLAIN_ENCODER.encode(name)}:{_exact_text(member, what)}" for name, member in zip(names, value.values()))
+        return "{" + ",".join(members) + "}"
+    if isinstance(value, (list, tuple)):
+        return "[" + ",".join(_exact_text(element, what) for element in value) + "]"
+    return _PLAIN_ENCODER.encode(value if value is None or isinstance(value, (str, int)) else _json_copy(value, what))
+
+
+# ---------------------------------------------------------------------------------------------------------------------- _update_progress.py
+# The value of the progress key of update_all. The Go SDK and later releases read it, so its format never changes.
+
+
+_CommitPlace = Tuple[int, bytes]  # A key's partition in the finest ring, and the key without the client's prefix.
+
+
+def _commit_place(own: bytes, key: bytes) -> _CommitPlace:
+    """Orders the keys of a client with the prefix own by their partitions, in a cluster with any number of them."""
+    return _ring_hash(own + key) >> 49, key
+
+
+def _identify_change(prefix: bytes, where: str, change: bytes) -> str:
+    """Returns the hash by which a progress key knows its change. where is the JSON text of the filters."""
+    return hashlib.sha256(b"%d:%s%s%s" % (len(prefix), prefix, where.encode(), change)).hexdigest()
+
+
+class _UpdateProgress(NamedTuple):
+    """All keys up to after are done.
+
+    A long page is committed in the order of _commit_place. Meanwhile the keys up to until are done too, if their place is at most that of
+    last. Suppose a page has the keys a to f, in the order d b f a e c. After a commit of d and b, until is f and last is b. Whoever
+    continues from there walks in the order of the keys, and passes over b and d.
+    """
+
+    change: str
+    after: bytes = b""
+    until: bytes = b""
+    last: bytes = b""
+    passed: int = 0  # So many records lie up to after, changed or not.
+    changed: int = 0
+    complete: bool = False
+
+    def start(self) -> bytes:
+        """Returns the bound of the keys that are left."""
+        return self.after and self.after + b"\0"
+
+    def covers(self, own: bytes, key: bytes) -> bool:
+        """Reports whether a key behind after is done."""
+        return key <= self.until and _commit_place(own, key) <= _commit_place(own, self.last)
+
+    def within(self, until: bytes, last: bytes, changed: int) -> _UpdateProgress:
+        """Returns the progress after the next part of a page's sorted changes."""
+        return self._replace(until=until, last=last, changed=self.changed + changed)
+
+    def behind(self, after: bytes, passed: int, changed: int, complete: bool) -> _UpdateProgress:
+        """Returns the progress after the last changes of a page. An empty page has an empty after."""
+        moved = self._replace(after=after or self.after, passed=self.passed + passed, changed=self.changed + changed, complete=complete)
+        return moved._replace(until=b"", last=b"") if complete or moved.after >= self.until else moved
+
+    def encode(self) -> bytes:
+        keys = {"after_b64": self.after, "until_b64": self.until, "last_b64": self.last}
+        given = {name: base64.b64encode(key).decode() for name, key in keys.items() if key}
+        members = {"update_all": self.change, **given, "passed": self.passed, "changed": self.changed, "complete": self.complete}
+        return json.dumps(members, separators=(",", ":")).encode()
+
+
+def _decode_progress(value: bytes) -> Optional[_UpdateProgress]:
+    """Returns None if the value is no progress."""
+    try:
+        members = json.loads(value)
+        after, until, last = (base64.b64decode(members.get(name + "_b64", ""), validate=True) for name in ("after", "until", "last"))
+        progress = _UpdateProgress(members["update_all"], after, until, last, members["passed"], members["changed"], members["complete"])
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        return None
+    return progress if (type(progress.passed), type(progress.changed), type(progress.complete)) == (int, int, bool) else None
+
+
+# ------------------------------------------------------------------------------------------------------------------------------ _updater.py
+# Changes many records, each at most once. The rules are those of the Go SDK.
+
+
+_MOST_UPDATED = 100  # One transaction changes at most so many records.
+_LONGEST_OUTAGE = 60.0
+
+
+class _UpdateClient(_TxClient, Protocol):
+    _closings: _Closings
+
+
+class _RecordChange(NamedTuple):
+    key: bytes
+    version: int
+    patch: str  # It is JSON text.
+
+
+class _Updater:
+    """One call of Client.update_all, which documents the arguments.
+
+    Its caller calls start. Until the change is complete, it then rests, calls read, passes the function's result for each record to add,
+    and calls write. So the function never runs inside this class, and its exceptions cannot be taken for those of a request.
+    """
+
+    def __init__(
+        self, client: _UpdateClient, prefix: Data, progress_key: Data, where: Sequence[Filter], on_misfits: OnMisfits, change: str,
+        dry_run: bool,
+    ) -> None:
+        self._client = client
+        self._prefix = _bytes(prefix, "prefix")
+        self._key = _bytes(progress_key, "progress_key")
+        self._op = _quoted("update_all", prefix)
+        self._check_keys()
+        self._filters = _filter_members(where, on_misfits).get("where", "[]")
+        self._where = list(where)
+        self._on_misfits: OnMisfits = on_misfits or "fail"
+        self._dry_run = dry_run
+        self._closings = client._closings.count
+        self._rester = _Rester(client._cluster)
+        self.misfits = _Misfits(self._op, client._prefix)  # These lie before the cursor.
+
+        self._at = _UpdateProgress(_identify_change(self._prefix, self._filters, _bytes(change, "change")))  # as far as this call knows
+        self._first = self._at  # at the start of the call
+        self._stored: Optional[bytes] = None  # The progress key had this value when this call last saw it.
+        self._cursor = ""  # It continues the listing, and may lie beyond the progress, because a filtered page can be empty.
+        self._count: Optional[int] = None  # So many records were left at the start.
+        self._began = self._served = time.monotonic()  # _served is when the last step ended without an outage.
+
+        self._size = _MOST_UPDATED  # The next page has this size.
+        self._setbacks = 0  # So many steps in a row have failed.
+        self._contended = b""  # The next step reserves this record, because it was alone in a transaction that lost.
+        self._prepared = 0.0  # The last step took so many seconds before its commit, without its waits.
+        self.runs = _Runs(client, 0)  # It holds the reservation of the current step. The caller must end and release it.
+
+        self._listing: Optional[_Listing] = None  # It has read the page of the current step. It is None if that step has failed.
+        self._page: List[Item] = []
+        self._non_objects: List[str] = []
+        self._changes: List[_RecordChange] = []
+        self._read_at = 0.0
+
+    def _check_keys(self) -> None:
+        """Refuses arguments that would change everything, or that would change the progress itself."""
+        if not self._prefix:
+            raise InvalidRequestError('update_all: the prefix is empty: pass the prefix of the records, such as "orders/"')
+        if not self._key:
+            raise InvalidRequestError(f'{self._op}: progress_key is empty: pass a key for this change, such as "updates/add-weight"')
+        if self._key.startswith(self._prefix):
+            raise InvalidRequestError(f"{self._op}: {_quoted('the progress key', self._key)} lies within the prefix: pass one outside it")
+
+    @property
+    def complete(self) -> bool:
+        return self._at.complete
+
+    def status(self) -> UpdateAllStatus:
+        return UpdateAllStatus(self._at.changed, self._first.changed, self._first.complete)
+
+    def estimate(self) -> UpdateAllStatus:
+        """Returns the status for on_progress."""
+        passed = self._at.passed - self._first.passed
+        if self.complete:
+            return dataclasses.replace(self.status(), left=0, time_left=0.0)
+        if self._count is None or passed <= 0:
+            return self.status()
+        left = max(self._count - passed, 0)
+        return dataclasses.replace(self.status(), left=left, time_left=(time.monotonic() - self._began) / passed * left)
+
+    def start(self, counts: bool, timeout: Optional[Seconds]) -> None:
+        """Finds out where the change stands. With counts, it also counts the records that are left."""
+        with self._client._closings.ending_retries(self._closings):
+            self._load(timeout)
+            self._first = self._at
+            if counts and not self.complete:
+                self._count_records()
+        self._began = self._served = time.monotonic()
+
+    def _count_records(self) -> None:
+        members = _json_texts(_bounds(self._client._prefix, self._prefix, self._at.start(), ""))
+        members.update(_filter_members(self._where, "report"))
+        with contextlib.suppress(Error):  # The change can do without an estimate.
+            self._count = int(_request_total(self._client, self._op, members, _TOTAL)["groups"][0]["count"])
+
+    def _load(self, timeout: Optional[Seconds]) -> None:
+        """Reads the progress key, and goes to its position if somebody has changed it."""
+        item = self._client.get(self._key, timeout=timeout)
+        if (item.value if item else None) == self._stored:
+            return
+        subject = f"{self._op}: {_quoted('the progress key', self._key)}"
+        if not item:
+            remedy = _quoted("first filter out the records up to", self._at.after)
+            raise InvalidRequestError(f"{subject} was deleted while the change ran. Repeating the change would begin again, so {remedy}")
+        found = _decode_progress(item.value)
+        if not found or found.change != self._at.change:
+            remedy = "To continue a change, repeat it exactly. For a new change, pass a new progress key"
+            raise InvalidRequestError(f"{subject} belongs to another change, or to other data. {remedy}")
+        self._at = found
+        self._cursor = ""
+        self._stored = item.value
+
+    def rest(self) -> float:
+        """Returns the seconds for which the caller must rest before read."""
+        pause = random.random() * min(0.002 * 2.0 ** min(self._setbacks, 10), 2.0) if self._setbacks else 0.0
+        return max(self._rester.seconds(), pause)
+
+    @contextlib.contextmanager
+    def _outlasting_outages(self) -> Iterator[None]:
+        """Turns an outage in the block into a setback, unless it has lasted too long or the client is closed."""
+        try:
+            with self._client._closings.ending_retries(self._closings):
+                yield
+        except (UnavailableError, OutcomeUnknownError):
+            if self._client._closings.count > self._closings or time.monotonic() - self._served > _LONGEST_OUTAGE:
+                raise
+            self._setbacks += 1
+
+    def read(self, timeout: Optional[Seconds]) -> List[Item]:
+        """Begins a step, and returns the records for the function.
+
+        After a setback it first reads the progress key: the last commit may have succeeded after all, or another runner may have gone on.
+        """
+        self._listing = None
+        self._changes = []
+        self._non_objects = []
+        with self._outlasting_outages():
+            if self._setbacks:
+                self._load(timeout)
+            if not self.complete:
+                self._reserve_contended()
+                self._read_page(timeout)
+                return [_ExactItem(i.key, i.value, i.version, i.ttl, i.content_type) for i in self._page if self._is_pending(i)]
+        return []
+
+    def _reserve_contended(self) -> None:
+        """Keeps the writers of a hot record from winning every race."""
+        key, self._contended = self._contended, b""
+        if key:
+            self.runs = _Runs(self._client, self._client._timeout)
+            self.runs.reserve_key(key, self._prepared)
+
+    def _read_page(self, timeout: Optional[Seconds]) -> None:
+        """A page is longer than a transaction only if nobody is likely to write before its last commit."""
+        if self._rester.has_other_clients() or self._at.until:
+            self._size = min(self._size, _MOST_UPDATED)
+        self._read_at = time.monotonic()
+        on_misfits = self._on_misfits if self._where else None
+        listing = _Listing(self._client, self._prefix, self._at.start(), "", None, False, False, False, "", self._where, on_misfits)
+        listing.continue_at(self._cursor)
+        self._page = listing.next_page(timeout, self._size)
+        self._listing = listing
+
+    def _is_pending(self, item: Item) -> bool:
+        """Reports whether the function must get a record. It notes or refuses a value that no patch can change."""
+        if _is_protected(item):
+            return False
+        if _is_json_object(item.value):
+            return not self._at.covers(self._client._prefix, _bytes(item.key, "key"))
+        if self._on_misfits == "fail":
+            remedy = 'correct or delete it, or pass on_misfits="report" to leave such values unchanged'
+            error = MisfitsError(f"{self._op}: {_quoted('the value of', item.key)} is no JSON object: {remedy}")
+            error.count = 1
+            error.key = item.key
+            raise error
+        self._non_objects.append(item.key)
+        return False
+
+    def add(self, item: Item, patch: object) -> None:
+        """Takes the function's result for a record. It encodes that at once, because the function may reuse its dict."""
+        if patch is None:
+            return
+        what = _quoted("the patch for", item.key)
+        if not isinstance(patch, Mapping):
+            raise TypeError(f'{what} is of type {type(patch).__name__}: return a dict, such as {{"status": "paid"}}, or None')
+        if patch:
+            self._changes.append(_RecordChange(_bytes(item.key, "key"), item.version, _utf8(_exact_text(dict(patch), what), what)))
+
+    def write(self, timeout: Optional[Seconds]) -> bool:
+        """Ends a step. Returns False after a setback."""
+        self._prepared = time.monotonic() - self._read_at
+        try:
+            with self._outlasting_outages():
+                if self._listing:
+                    self._setbacks = 0 if self._write_page(self._listing, timeout) else self._setbacks + 1
+                    self._served = time.monotonic()
+        finally:
+            self.runs.release()
+        return self.complete or not self._setbacks
+
+    def _write_page(self, listing: _Listing, timeout: Optional[Seconds]) -> bool:
+        """Commits the changes of a page, and goes behind it. If the page needs several transactions, it stops early for other clients.
+
+        Of 64 partitions, 100 neighboring keys lie in about 50, and 100 of 1,000 that are sorted by partition in about 7.
+        """
+        changes = self._changes
+        end = _bytes(self._page[-1].key, "key") if self._page else b""
+        if len(changes) > _MOST_UPDATED:
+            changes.sort(key=lambda change: _commit_place(self._client._prefix, change.key))
+        while len(changes) > _MOST_UPDATED:
+            part, changes = changes[:_MOST_UPDATED], changes[_MOST_UPDATED:]
+            if not self._commit(part, self._at.within(end, part[-1].key, len(part)), timeout):
+                return False
+            if self._rester.has_other_clients():
+                return True
+        progress = self._at.behind(end, len(self._page), len(changes), listing.ended)
+        if (self._page or listing.ended) and not self._commit(changes, progress, timeout):
+            return False
+        self._cursor = listing.cursor
+        self._size = min(2 * self._size, _LARGEST_PAGE)
+        self.misfits.include(listing.misfits, self._non_objects)
+        return True
+
+    def _commit(self, changes: List[_RecordChange], progress: _UpdateProgress, timeout: Optional[Seconds]) -> bool:
+        """Returns False if the changes must be read again, in a shorter page."""
+        if self._dry_run:
+            self._at = progress
+            return True
+        value = progress.encode()
+        request = self._transaction(changes, value)
+        try:
+            with self._rester.committing():
+                self._client._send(request, timeout)
+        except (ConditionFailedError, ConflictError, InvalidRequestError) as e:
+            self._shorten_page(e, changes)
+            return False
+        self.runs.note_ended(self.runs.reservation)
+        self._at = progress
+        self._stored = value
+        return True
+
+    def _transaction(self, changes: List[_RecordChange], progress: bytes) -> _Request:
+        """It needs no idempotency key: of all transactions that start from the same progress, only one can commit."""
+        conditions, ops = [], []
+        for change in changes:
+            key = _json_texts(_json_field("key", self._client._prefix + change.key, "key"))
+            conditions.append(_json_object({**key, "version": str(change.version)}))
+            ops.append(_json_object({"op": '"patch"', **key, "json": change.patch}))
+        key = _json_field("key", self._client._prefix + self._key, "key")
+        if self._stored is None:
+            conditions.append(json.dumps({**key, "exists": False}))
+        else:
+            conditions.append(json.dumps({**key, **_json_field("value", self._stored, "value")}))
+        ops.append(json.dumps({"op": "put", **key, "value": progress.decode(), "content_type": "application/json"}))
+        headers = {"Content-Type": "application/json"}
+        if self.runs.reservation:
+            headers["Ringkv-Reservation"] = self.runs.reservation
+        body = _json_object({"if": _json_array(conditions), "then": _json_array(ops)}).encode()
+        return _Request(self._op, "POST", "/v1/txn", body, headers, write=True, repeat=False, timed=True)
+
+    def _shorten_page(self, error: Error, changes: List[_RecordChange]) -> None:
+        """Prepares the next step after a conflict, or after a transaction that was too large. It raises any other error."""
+        if isinstance(error, ConditionFailedError) and error.failed and error.failed[0].section != "if":
+            raise error
+        if isinstance(error, InvalidRequestError) and (error.code != "too_large" or len(changes) <= 1):
+            if error.code == "too_large" and changes:
+                error.args = (f"{error} ({_quoted('the record is', changes[0].key)})",)
+            raise error
+        if len(changes) == 1:
+            self._contended = changes[0].key
+        self._size = max(min(len(self._page), _MOST_UPDATED) // 2, 1)
+
+
+# ------------------------------------------------------------------------------------------------------------------------- _update_calls.py
+# The method of Client that changes many records.
+
+
+_UPDATE_FUNCTION = "the function of update_all"
+
+
+class _UpdateCalls:
+    """Client inherits this method."""
+
+    def update_all(
+        self: _UpdateClient, prefix: Data, fn: Callable[[Item], Optional[Document]], *, progress_key: Data, where: Sequence[Filter] = (),
+        on_misfits: OnMisfits = None, change: str = "", dry_run: bool = False,
+        on_progress: Optional[Callable[[UpdateAllStatus], object]] = None,
+    ) -> UpdateAllStatus:
+        """Passes each record with a prefix to fn, in the order of the keys, and applies the patch that fn returns, as patch does.
+
+        If fn returns None, the record stays as it is. fn may get a record several times, but only one of its patches is applied. A number
+        that fn copies from item.json() keeps all its digits. Arithmetic rounds as for any float, so compute with Decimal(str(number)), and
+        return the result as a str or an int. An exception of fn ends the call, and is passed on.
+
+        progress_key names the change, and stores how far it is. It must lie outside the prefix. Each transaction changes up to 100 records,
+        if they are unchanged, and advances that key. So no other write is lost, and neither a crash nor a second caller changes a record
+        twice. The same call continues an interrupted change, and does nothing after a complete one. It misses records that are written
+        behind its position, so update the programs that write them first. It leaves out protected keys.
+
+        change may describe what fn does. A progress key refuses a call with another prefix, where or change. Without where, the Go SDK can
+        continue a change that Python has begun, and the other way round.
+
+        where filters the records, as in list. A value that is no JSON object, or a misfit of where, raises a MisfitsError. With
+        on_misfits="report" such records stay unchanged, and the call ends with a MisfitWarning.
+
+        dry_run calls fn and counts its patches, but writes nothing. on_progress is called after each page. For its estimates, the call
+        begins with a total.
+
+        While a node has other clients, it rests four times as long as it commits. The requests of fn do not count as other clients. An
+        outage ends it only after a minute. Closing the client ends it with an UnavailableError.
+        """
+        _require_plain(fn, _UPDATE_FUNCTION)
+        if on_progress is not None:
+            _require_plain(on_progress, "on_progress")
+        updater = _Updater(self, prefix, progress_key, where, on_misfits, change, dry_run)
+        with _reporting(self._hook, Call("update all", _text(_bytes(prefix, "prefix")))), _as_bulk():
+            try:
+                updater.start(on_progress is not None, None)
+                while not updater.complete:
+                    time.sleep(updater.rest())
+                    for item in updater.read(None):
+                        updater.add(item, _refuse_coroutine(_within(None, fn, item), _UPDATE_FUNCTION))
+                    if updater.write(None) and on_progress:
+                        _refuse_coroutine(_within(None, on_progress, updater.estimate()), "on_progress")
+            finally:
+                updater.runs.release()
+        updater.misfits.warn()
+        return updater.status()
+
+
 # ------------------------------------------------------------------------------------------------------------------------------- _client.py
 # The blocking client.
 
 
-class Client(_IndexCalls):
+class Client(_IndexCalls, _UpdateCalls):
     """Reads and writes the keys of one cluster. Make one for the whole program: all threads may use it.
 
     nodes are any nodes of the cluster, as "host:port"; the client asks the next one when one does not answer, and learns
@@ -7574,7 +8159,7 @@ class Client(_IndexCalls):
         self.close()
 
     def close(self) -> None:
-        """Deletes ephemeral keys, closes idle connections, and stops consume, claim and all waiting for locks and builds.
+        """Deletes ephemeral keys, closes idle connections, and stops consume, claim, update_all and all waiting for locks and builds.
 
         Watches and held locks stay.
         """
@@ -7709,6 +8294,8 @@ class Client(_IndexCalls):
         prefix must not be empty, so that a variable without a value does not delete everything.
 
         If the prefix has a journal's counter or a key of a consumer group, it raises a ProtectedError before it deletes anything.
+
+        While a node has other clients, it rests four times as long as it deletes.
         """
         return _delete_prefix(self, prefix, timeout)
 
@@ -8942,8 +9529,7 @@ async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], 
 async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[[AsyncTx], Awaitable[T]], timeout: Optional[Seconds]) -> T:
     """See Client.run_transaction. It reports call to the hook, in the task."""
     runs = _Runs(client, client._limit(timeout))
-    hook = client._hook
-    with _reported(hook, call) if hook else contextlib.nullcontext(), _inside(call if hook else None):
+    with _reporting(client._hook, call):
         try:
             return await _run_until_committed(client, threads, runs, fn)
         finally:
@@ -9428,6 +10014,37 @@ class AsyncClient:
             tx._blocking._replace(key, old, await _call_and_await(what, fn, old))
 
         await _transact(self._blocking, self._threads, Call("update", _text(_bytes(key, "key"))), change, timeout)
+
+    async def update_all(
+        self, prefix: Data, fn: Callable[[Item], Union[Awaitable[Optional[Document]], Document, None]], *, progress_key: Data,
+        where: Sequence[Filter] = (), on_misfits: OnMisfits = None, change: str = "", dry_run: bool = False,
+        on_progress: Optional[Callable[[UpdateAllStatus], object]] = None,
+    ) -> UpdateAllStatus:
+        """See Client.update_all. fn and on_progress are async def functions or plain ones, and run in the caller's task.
+
+        Canceling the task stops it after the transaction that is under way. The same call then continues the change.
+        """
+        _require_function(fn, _UPDATE_FUNCTION)
+        if on_progress is not None:
+            _require_function(on_progress, "on_progress")
+        updater = _Updater(self._blocking, prefix, progress_key, where, on_misfits, change, dry_run)
+        with _reporting(self._blocking._hook, Call("update all", _text(_bytes(prefix, "prefix")))), _as_bulk():
+            try:
+                await self._threads.request(functools.partial(updater.start, on_progress is not None), None)
+                while not updater.complete:
+                    await asyncio.sleep(updater.rest())
+                    for count, item in enumerate(await self._threads.request(updater.read, None), 1):
+                        updater.add(item, await _call_and_await(_UPDATE_FUNCTION, fn, item))
+                        if count % _MOST_UPDATED == 0:  # A plain function would keep the event loop for a whole page.
+                            await asyncio.sleep(0)
+                    if await self._threads.request(updater.write, None) and on_progress:
+                        await _call_and_await("on_progress", on_progress, updater.estimate())
+            finally:
+                updater.runs.end()
+                if updater.runs.reservation:
+                    await self._threads.finish(updater.runs.release, briefly=True)
+        updater.misfits.warn()
+        return updater.status()
 
     # Locks and watches
 

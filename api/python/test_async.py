@@ -109,14 +109,16 @@ class TestSameInterface(LoopTest):
 
         # These methods drive the steps of the blocking ones, which get the arguments.
         steps = {"list": ringkv._Listing, "entries": ringkv._EntryPages, "consume": ringkv._Worker}
-        steps.update(query=ringkv._Query, query_page=ringkv._Query, totals=ringkv._Total, claim=ringkv._Dispatcher)
-        translated = {"timeout", "keys", "handle", "on_problem", "stop"}
+        steps.update(query=ringkv._Query, query_page=ringkv._Query, totals=ringkv._Total)
+        steps.update(claim=ringkv._Dispatcher, update_all=ringkv._Updater)
+        translated = {"timeout", "keys", "handle", "on_problem", "stop", "fn", "on_progress"}
         kv = self.client("127.0.0.1:1")
         for name in public(ringkv.Client) - {"close", "txn", "run_transaction", "update"}:
             owner, attribute = (steps[name], "__init__") if name in steps else (ringkv.Client, name)
             signature = inspect.signature(getattr(owner, attribute))
             given = {p: f"<{p}>" for p, _, _ in parameters(getattr(kv, name))}
-            given.update({p: v for p, v in {"timeout": 77, "keys": [], "handle": print, "on_problem": print}.items() if p in given})
+            given.update({p: v for p, v in {"timeout": 77, "keys": []}.items() if p in given})
+            given.update({p: print for p in ("handle", "on_problem", "fn", "on_progress") if p in given})
             with self.subTest(name), mock.patch.object(owner, attribute, side_effect=Reached) as target:
                 with self.assertRaises(Reached):
                     result = getattr(kv, name)(**given)

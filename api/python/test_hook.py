@@ -68,6 +68,7 @@ CALLS = {
     "Client.drop_index": lambda kv: kv.drop_index("hooked"),
     "Client.run_transaction": lambda kv: kv.run_transaction(lambda tx: tx.put("k", "2")),
     "Client.update": lambda kv: kv.update("k", lambda old: "2"),
+    "Client.update_all": lambda kv: kv.update_all("doc", lambda item: {"n": 1}, progress_key="progress"),
     "Client.watch": lambda kv: kv.watch("k").close(),
     "Txn.commit": lambda kv: kv.txn().put("k", "2").commit(),
     "Tx.get": lambda tx: tx.get("k"),

@@ -28,7 +28,7 @@ from ._errors import (
 from ._encoding import OMITTED
 from ._values import (
     ConsumerGroup, DeleteJournalResult, Entry, Event, FieldTotal, GroupEntry, IndexStatus, Item, JournalProblem, Position, TotalsGroup,
-    TrimResult, TxnResult,
+    TrimResult, TxnResult, UpdateAllStatus,
 )
 from ._journal_errors import JournalChangedError, TrimmedError
 from ._hook import Call
@@ -54,5 +54,5 @@ __all__ = [
     "IndexNotFoundError", "IndexStatus", "InvalidRequestError", "Item", "JournalChangedError", "JournalProblem", "KeyLostError",
     "KeyReusedError", "Lock", "LockHeldError", "LockLostError", "MisfitWarning", "MisfitsError", "NotAJournalError", "NotJSONError",
     "OMITTED", "OutcomeUnknownError", "Position", "ProtectedError", "RestoreIncompleteError", "TotalsGroup", "TrimResult", "TrimmedError",
-    "Tx", "Txn", "TxnResult", "UnavailableError", "Watch", "Written",
+    "Tx", "Txn", "TxnResult", "UnavailableError", "UpdateAllStatus", "Watch", "Written",
 ]

@@ -17,6 +17,7 @@ from ._async_opening import _Opening, _OpeningFeed, _create_ephemeral, _open
 from ._async_threads import _Threads
 from ._async_txn import AsyncTx, AsyncTxn, _call_and_await, _transact
 from ._async_watch import AsyncFollower, AsyncWatch
+from ._bulk import _as_bulk
 from ._claim import _Dispatcher
 from ._client import Client
 from ._encoding import OMITTED, Data, Document, Seconds, T, _Omissible, _bytes, _json_copy, _key_list, _text
@@ -25,13 +26,16 @@ from ._filters import Filter, OnMisfits
 from ._follower import _EntryPages
 from ._functions import _require_function
 from ._group_worker import _Worker
-from ._hook import Call
+from ._hook import Call, _reporting
 from ._listing import _Listing
 from ._outcomes import Written
 from ._query import _Query
 from ._totals import Bound, _Total
+from ._update_calls import _UPDATE_FUNCTION
+from ._updater import _MOST_UPDATED, _Updater
 from ._values import (
     ConsumerGroup, DeleteJournalResult, Entry, Event, GroupEntry, IndexStatus, Item, JournalProblem, Position, TotalsGroup, TrimResult,
+    UpdateAllStatus,
 )
 
 
@@ -304,6 +308,37 @@ class AsyncClient:
             tx._blocking._replace(key, old, await _call_and_await(what, fn, old))
 
         await _transact(self._blocking, self._threads, Call("update", _text(_bytes(key, "key"))), change, timeout)
+
+    async def update_all(
+        self, prefix: Data, fn: Callable[[Item], Union[Awaitable[Optional[Document]], Document, None]], *, progress_key: Data,
+        where: Sequence[Filter] = (), on_misfits: OnMisfits = None, change: str = "", dry_run: bool = False,
+        on_progress: Optional[Callable[[UpdateAllStatus], object]] = None,
+    ) -> UpdateAllStatus:
+        """See Client.update_all. fn and on_progress are async def functions or plain ones, and run in the caller's task.
+
+        Canceling the task stops it after the transaction that is under way. The same call then continues the change.
+        """
+        _require_function(fn, _UPDATE_FUNCTION)
+        if on_progress is not None:
+            _require_function(on_progress, "on_progress")
+        updater = _Updater(self._blocking, prefix, progress_key, where, on_misfits, change, dry_run)
+        with _reporting(self._blocking._hook, Call("update all", _text(_bytes(prefix, "prefix")))), _as_bulk():
+            try:
+                await self._threads.request(functools.partial(updater.start, on_progress is not None), None)
+                while not updater.complete:
+                    await asyncio.sleep(updater.rest())
+                    for count, item in enumerate(await self._threads.request(updater.read, None), 1):
+                        updater.add(item, await _call_and_await(_UPDATE_FUNCTION, fn, item))
+                        if count % _MOST_UPDATED == 0:  # A plain function would keep the event loop for a whole page.
+                            await asyncio.sleep(0)
+                    if await self._threads.request(updater.write, None) and on_progress:
+                        await _call_and_await("on_progress", on_progress, updater.estimate())
+            finally:
+                updater.runs.end()
+                if updater.runs.reservation:
+                    await self._threads.finish(updater.runs.release, briefly=True)
+        updater.misfits.warn()
+        return updater.status()
 
     # Locks and watches
 

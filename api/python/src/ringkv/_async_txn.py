@@ -13,7 +13,7 @@ from ._async_threads import _Threads
 from ._client import Client
 from ._encoding import Data, Seconds, T, _bytes, _key_list
 from ._functions import _refuse_coroutine, _refuse_generator_over
-from ._hook import Call, _inside, _reported
+from ._hook import Call, _inside, _reporting
 from ._lock import Lock
 from ._runs import _Runs, _Stale
 from ._tx import Tx
@@ -170,8 +170,7 @@ async def _call_and_await(what: str, fn: Callable[..., Union[Awaitable[T], T]], 
 async def _transact(client: Client, threads: _Threads, call: Call, fn: Callable[[AsyncTx], Awaitable[T]], timeout: Optional[Seconds]) -> T:
     """See Client.run_transaction. It reports call to the hook, in the task."""
     runs = _Runs(client, client._limit(timeout))
-    hook = client._hook
-    with _reported(hook, call) if hook else contextlib.nullcontext(), _inside(call if hook else None):
+    with _reporting(client._hook, call):
         try:
             return await _run_until_committed(client, threads, runs, fn)
         finally:

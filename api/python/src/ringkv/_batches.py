@@ -10,6 +10,7 @@ import time
 from typing import Any, Callable, Dict, Iterator, List, Mapping, Optional, Protocol, Sequence, Set, TypeVar, Union
 
 from ._answer import _Answer, _not_ours
+from ._bulk import _Rester, _as_bulk
 from ._call import _Call
 from ._deadlines import _SILENCE
 from ._encoding import Data, Seconds, T, _all, _bytes, _from_json, _go_duration, _quoted, _text
@@ -52,6 +53,7 @@ def _get_each(
     return _many(client, "get_many", ops, item, alone, timeout)
 
 
+@_as_bulk()
 def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds]) -> int:
     """See Client.delete_prefix. It lists the keys twice, so that it needs no memory for them."""
     if not _bytes(prefix, "prefix"):
@@ -62,6 +64,7 @@ def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds
             f'{op}: {protected.key!r:.80} belongs to a journal or a consumer group: first use delete_journal, or "ringkv group delete"'
         )
     listing, gone = client.list(prefix, keys_only=True, timeout=timeout), 0
+    rester = _Rester(client._cluster)
     items: Sequence[Item]
 
     def delete(kv: _BatchClient, i: int, left: float) -> bool:
@@ -74,7 +77,8 @@ def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds
 
     while items := list(itertools.islice(listing, 1000)):
         ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
-        gone += sum(_all(_many(client, op, ops, lambda _, result: True, delete, timeout)))
+        with rester.turn():
+            gone += sum(_all(_many(client, op, ops, lambda _, result: True, delete, timeout)))
     return gone
 
 

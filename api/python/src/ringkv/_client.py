@@ -40,11 +40,12 @@ from ._sender import _Sender
 from ._totals import _count
 from ._tx import Tx, _run_transaction
 from ._txn import Txn, _conditional
+from ._update_calls import _UpdateCalls
 from ._values import ConsumerGroup, DeleteJournalResult, Entry, GroupEntry, Item, JournalProblem, Position, TrimResult
 from ._watch import Watch
 
 
-class Client(_IndexCalls):
+class Client(_IndexCalls, _UpdateCalls):
     """Reads and writes the keys of one cluster. Make one for the whole program: all threads may use it.
 
     nodes are any nodes of the cluster, as "host:port"; the client asks the next one when one does not answer, and learns
@@ -109,7 +110,7 @@ class Client(_IndexCalls):
         self.close()
 
     def close(self) -> None:
-        """Deletes ephemeral keys, closes idle connections, and stops consume, claim and all waiting for locks and builds.
+        """Deletes ephemeral keys, closes idle connections, and stops consume, claim, update_all and all waiting for locks and builds.
 
         Watches and held locks stay.
         """
@@ -244,6 +245,8 @@ class Client(_IndexCalls):
         prefix must not be empty, so that a variable without a value does not delete everything.
 
         If the prefix has a journal's counter or a key of a consumer group, it raises a ProtectedError before it deletes anything.
+
+        While a node has other clients, it rests four times as long as it deletes.
         """
         return _delete_prefix(self, prefix, timeout)
 

@@ -19,6 +19,7 @@ from ._request import _Request, _exchange
 # Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
 _DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")
 _LEARN = 30.0  # how often to ask for the members of the cluster
+_BULK_SHUNS = 60.0  # Bulk work avoids a failed node for so many further seconds, because a firewall may hide it for ever.
 
 
 class _Cluster:
@@ -55,14 +56,22 @@ class _Cluster:
             headers["Ringkv-Client"] = self._name
         return headers
 
-    def choose(self, tried: Set[_Node]) -> _Node:
-        """The next node for a request: one that has answered last time, if possible."""
+    def choose(self, tried: Set[_Node], bulk: bool = False) -> _Node:
+        """The next node for a request: one that has answered last time, if possible.
+
+        Bulk work takes the nodes in turn, because each reports only its own other clients.
+        """
         known = self.nodes if self.id else self._in_order
         nodes = [n for n in known if n not in tried]
         if not nodes:
             tried.clear()
             nodes = known
         now = time.monotonic()
+        if bulk and self.id and not self._direct:
+            if usable := [n for n in nodes if not n.failures or now > n.retry_at + _BULK_SHUNS]:
+                node = min(usable, key=lambda n: n.bulk_at)
+                node.bulk_at = now
+                return node
         return min(nodes, key=lambda n: max(n.retry_at - now, 0.0))
 
     def check(self, node: _Node, answer: _Answer, headerless: bool, deadline: float) -> None:

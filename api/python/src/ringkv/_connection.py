@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import ipaddress
+import math
 import os
 import socket
 import ssl
@@ -122,6 +123,8 @@ class _Node:
         self.failures = 0  # in a row
         self.heard = 0.0  # when it last answered
         self.retry_at = 0.0  # until then, others are asked first
+        self.bulk_at = -math.inf  # It was last chosen for bulk work then.
+        self.shared_at = -math.inf  # This is the time of its last response to bulk work, if that has reported other clients.
 
     def unspecified(self) -> bool:
         """Whether the address says only that the node listens everywhere."""

@@ -10,7 +10,7 @@ from ._outcomes import Failure, Written
 class Error(Exception):
     """Base of all errors here. The call has changed nothing, except after an OutcomeUnknownError, and for calls that work in steps.
 
-    These are put_many, delete_prefix, trim, delete_journal, consume and create_index.
+    These are put_many, delete_prefix, update_all, trim, delete_journal, consume and create_index.
     """
 
     code = ""  # of the HTTP API: https://github.com/ringkv/ringkv/blob/main/api/PROBLEMS.md

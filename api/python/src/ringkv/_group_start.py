@@ -11,6 +11,7 @@ import threading
 import uuid
 from typing import Any, Callable, Deque, Dict, Iterable, Iterator, List, Optional, Protocol, Sequence, Union
 
+from ._bulk import _Rester, _as_bulk
 from ._encoding import Data, Seconds, _bytes, _entry_key, _entry_number, _full, _quoted, _text, _utf8
 from ._ephemeral import Ephemeral
 from ._errors import AccessDeniedError, ConditionFailedError, Error, InvalidRequestError
@@ -203,6 +204,7 @@ class _GroupStart:
         batches: Deque[List[_Status]] = collections.deque()
         errors: List[BaseException] = []
         threads: List[threading.Thread] = []
+        rester = _Rester(self._client._cluster)
 
         def place() -> None:
             try:
@@ -211,7 +213,9 @@ class _GroupStart:
                         batch = batches.popleft()
                     except IndexError:
                         return
-                    self._place(definition, batch)
+                    with _as_bulk(), rester.turn():
+                        if not ended.is_set():
+                            self._place(definition, batch)
             except BaseException as e:
                 errors.append(e)
 

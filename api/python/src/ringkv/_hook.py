@@ -102,6 +102,13 @@ def _reported(hook: Callable[[Call], ContextManager[object]], call: Call) -> Ite
         raise call.error
 
 
+@contextlib.contextmanager
+def _reporting(hook: Optional[Callable[[Call], ContextManager[object]]], call: Call) -> Iterator[None]:
+    """Runs a block as one call, which reaches the hook if there is one. It is for methods that cannot use _hooked."""
+    with _reported(hook, call) if hook else contextlib.nullcontext(), _inside(call if hook else None):
+        yield
+
+
 def _hooked(op: str, key: str = "") -> Callable[[Method], Method]:
     """Makes a method reach the hook of its client. Every public method that sends requests needs it.
 

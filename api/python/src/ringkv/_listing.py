@@ -52,11 +52,18 @@ class _Listing:
         self._op = _quoted("list", prefix)
         self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
         self.misfits = _Misfits(self._op, client._prefix)
+        self.cursor = ""  # It continues after the last page.
         self.ended = self._wanted <= 0
 
-    def next_page(self, timeout: Optional[Seconds]) -> List[Item]:
+    def continue_at(self, cursor: str) -> None:
+        """Continues after a page of a listing with the same arguments. The cursor "" changes nothing."""
+        self.cursor = cursor
+        if cursor:
+            self._params = {"cursor": cursor}
+
+    def next_page(self, timeout: Optional[Seconds], size: int = _PAGE) -> List[Item]:
         """Returns the next items. A page may be empty although the listing has not ended."""
-        self._params["limit"] = int(min(self._wanted, _LARGEST_PAGE if self._snapshot else _PAGE))
+        self._params["limit"] = int(min(self._wanted, _LARGEST_PAGE if self._snapshot else size))
         page = self._request_page(timeout)
         self.misfits.add(page)
         if self._misfits_fail and "misfits" in page:  # Only a stream has them then.
@@ -65,9 +72,8 @@ class _Listing:
         if len(items) > self._wanted:
             del items[int(self._wanted) :]
         self._wanted -= len(items)
-        cursor = page.get("next_cursor") or ""
-        self._params = {"cursor": cursor}
-        self.ended = self._wanted < 1 or not cursor
+        self.continue_at(page.get("next_cursor") or "")
+        self.ended = self._wanted < 1 or not self.cursor
         return items
 
     def _items(self, page: Dict[str, Any]) -> Iterator[Item]:

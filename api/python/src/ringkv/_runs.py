@@ -177,6 +177,11 @@ class _Runs:
         if self.reservation and len(keys) == 1 and keys[0].kind == "key" and 2 * self._computed <= _RESERVATION_TTLS[0]:
             self._contention.mark_hot(self._client._prefix + keys[0].name)
 
+    def reserve_key(self, key: bytes, computed: float) -> None:
+        """Reserves one key for a caller that has no function, and needs computed seconds before its commit."""
+        self._computed = computed
+        self._ask([_ReservedKey("key", key)])
+
     def _ask(self, keys: List[_ReservedKey]) -> None:
         """Asks for a reservation that outlasts the function. If none can, the other writers would wait in vain."""
         began = time.monotonic()

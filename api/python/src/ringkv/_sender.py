@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import http.client
+import math
 import os
 import re
 import socket
@@ -10,6 +11,7 @@ import time
 from typing import Dict, Optional, Set
 
 from ._answer import _Answer, _NotRingkv, _Unnamed, _WrongCluster
+from ._bulk import _is_bulk
 from ._call import _Call
 from ._cluster import _Cluster
 from ._deadlines import _CONNECT, _SILENCE, _share
@@ -89,9 +91,10 @@ class _Sender:
     def _ask(self, call: _Call) -> Optional[_Answer]:
         """Makes attempts until one has the result, or returns None if the next one needs a pause."""
         request = call.request
+        bulk = _is_bulk.get()
         while True:
             call.check_interruption()
-            node = self._cluster.choose(call.tried)
+            node = self._cluster.choose(call.tried, bulk)
             call.tried.add(node)
             call.attempts += 1
             _attempted(call.attempts, node.address)
@@ -99,6 +102,8 @@ class _Sender:
             token = call.token = newest if call.may_use(newest) else call.token
             own = self._cluster.headers(node, token)
             headers = {**request.headers, **own}
+            if bulk:
+                headers["Priority"] = "u=7"
             try:
                 connection = node.connect(call.deadline, own, self._cluster.follow)
                 if request.wait or not request.repeat and time.monotonic() - connection.used > 1:
@@ -143,6 +148,8 @@ class _Sender:
                         call.not_reached(node, _WrongCluster())
                         continue
                     node.answered()
+                    if bulk:
+                        node.shared_at = time.monotonic() if answer.headers.get("Ringkv-Other-Clients") == "true" else -math.inf
                     self._cluster.met, answer.node, answer.token = True, node.address, token
                     if self._credentials.replaced(token, answer.status) and call.may_use(self._credentials.token):
                         if request.wait:

@@ -209,6 +209,17 @@ class DeleteJournalResult:
     future_stamp: Optional[datetime] = None  # its stamp
 
 
+@dataclass(frozen=True)
+class UpdateAllStatus:
+    """How far a change by Client.update_all is. Only on_progress gets the estimates left and time_left, and only if they are known."""
+
+    changed: int  # All calls with this progress key have changed so many records.
+    earlier: int  # This part of changed is from before this call.
+    was_complete: bool  # The change was complete before this call, which has therefore done nothing.
+    left: Optional[int] = None  # So many records are still to be passed to the function.
+    time_left: Optional[float] = None  # seconds
+
+
 def _version(item: Optional[Item]) -> int:
     return item.version if item else 0
 
