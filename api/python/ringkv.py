@@ -5562,7 +5562,6 @@ class _GroupStart:
         batches: Deque[List[_Status]] = collections.deque()
         errors: List[BaseException] = []
         threads: List[threading.Thread] = []
-        rester = _Rester(self._client._cluster)
 
         def place() -> None:
             try:
@@ -5571,9 +5570,7 @@ class _GroupStart:
                         batch = batches.popleft()
                     except IndexError:
                         return
-                    with _as_bulk(), rester.turn():
-                        if not ended.is_set():
-                            self._place(definition, batch)
+                    self._place(definition, batch)
             except BaseException as e:
                 errors.append(e)
 

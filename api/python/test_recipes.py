@@ -67,11 +67,12 @@ class TestRecipes(unittest.TestCase):
 
     def queue(self) -> None:
         jobs = [f"job {i}" for i in range(30)]
-        self.start("queue/worker.py", "add", *jobs).wait()
-        workers = [self.start("queue/worker.py") for _ in range(3)]
+        self.start("queue/worker.py", "create-index").wait()
+        self.start("queue/worker.py", "add", "0", *jobs).wait()
+        workers = [self.start("queue/worker.py", "work") for _ in range(3)]
         eventually("jobs are done", lambda: self.kv.add("jobs-done", 0) > 3)
         workers[0].kill()
-        eventually("no job is left", lambda: not self.values("jobs/"))
+        eventually("no job is left", lambda: not self.values("queue/"))
         self.assertEqual(sorted(self.values("results/").values()), sorted(job.upper() for job in jobs))
         self.assertEqual(self.kv.add("jobs-done", 0), len(jobs))
 

@@ -11,7 +11,6 @@ import threading
 import uuid
 from typing import Any, Callable, Deque, Dict, Iterable, Iterator, List, Optional, Protocol, Sequence, Union
 
-from ._bulk import _Rester, _as_bulk
 from ._encoding import Data, Seconds, _bytes, _entry_key, _entry_number, _full, _quoted, _text, _utf8
 from ._ephemeral import Ephemeral
 from ._errors import AccessDeniedError, ConditionFailedError, Error, InvalidRequestError
@@ -204,7 +203,6 @@ class _GroupStart:
         batches: Deque[List[_Status]] = collections.deque()
         errors: List[BaseException] = []
         threads: List[threading.Thread] = []
-        rester = _Rester(self._client._cluster)
 
         def place() -> None:
             try:
@@ -213,9 +211,7 @@ class _GroupStart:
                         batch = batches.popleft()
                     except IndexError:
                         return
-                    with _as_bulk(), rester.turn():
-                        if not ended.is_set():
-                            self._place(definition, batch)
+                    self._place(definition, batch)
             except BaseException as e:
                 errors.append(e)
 
