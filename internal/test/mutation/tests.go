@@ -86,6 +86,9 @@ func tests() []test {
 		scripted("TestHealthNamesAnIndexThatRefusesQueries"),
 		scripted("TestHealthForetellsWhetherAStopFailsQueries"),
 		scripted("TestTotalOutlivesANode"),
+		scripted("TestUpdateAllChangesEachRecordOnce"),
+		scripted("TestClaimsHaveOneHolderAndLeaveNoJob"),
+		scripted("TestUpdateAllPassesAHotRecord"),
 	}
 }
 
