@@ -20,7 +20,7 @@ type ClaimOptions struct {
 	// Equal has the values of the leading fields of the index, as in QueryOptions. The next field must have the type time, and says when a
 	// record is due. A record without it is never due.
 	Equal []any
-	// Lease is how long a claimed record is not due. Default 30 s.
+	// Lease is how long a claimed record is not due, from when the claim is first sent. Default 30 s.
 	Lease time.Duration
 }
 

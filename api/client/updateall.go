@@ -55,7 +55,7 @@ const opUpdateAll = "update all"
 // crash nor a second caller changes a record twice. The same call continues an interrupted change, and does nothing after a complete one.
 // It misses records that are written behind its position, so update the programs that write them first. It leaves out protected keys.
 //
-// While the nodes have other clients, UpdateAll rests four times as long as it commits.
+// While the nodes have other clients, UpdateAll rests four times as long as it commits. Requests of fn count as those of another client.
 //
 // An error of fn ends UpdateAll, and is returned as it is. Other errors: *Error; ErrInvalid if ProgressKey belongs to another change;
 // ErrMisfits; those of Patch, with the key of the record. An outage ends it only after a minute.

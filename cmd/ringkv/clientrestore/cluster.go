@@ -86,8 +86,7 @@ func (c *cluster) Write(ctx context.Context, items iter.Seq2[liverestore.Item, e
 	return liverestore.Counts{Keys: uint64(done.Written), Skipped: uint64(done.Existed + done.Equal)}, cmp.Or(err, failed)
 }
 
-// Extend implements liverestore.Cluster. Unlike a batch of Import, it is no background transaction: a node would delay each of those for
-// the restore's own reads.
+// Extend implements liverestore.Cluster. Unlike a batch of Import, it is no bulk work, which would yield to the restore's own reads.
 func (c *cluster) Extend(ctx context.Context, counter liverestore.Item, entries []liverestore.Item) (bool, error) {
 	var options []client.TxnOption
 	if c.protects && counter.Version == 0 {

@@ -50,7 +50,7 @@ func (m *manualCluster) runGo(t testing.TB, code []string) {
 			decls += block
 		default:
 			decls += checked(t, fmt.Sprintf("func example%d(ctx context.Context, c *client.Client) error {\n{\n%s}\nreturn nil\n}\n", i, block))
-			if !strings.Contains(block, "for {") && !strings.Contains(block, "\n<-") {
+			if !strings.Contains(block, "for {") && !strings.Contains(block, "\n<-") && !strings.Contains(block, "range c.Claim(") {
 				names += fmt.Sprintf("example%d, ", i)
 			}
 		}
