@@ -1,65 +1,74 @@
-"""A queue for many workers. Each job counts exactly once, also if workers or nodes die.
+"""A queue with delays, timeouts and retries, for many workers. Each job counts exactly once, even if workers or nodes die.
 
-    python3 worker.py add "write to Ada" "write to Bob"     # adds jobs
-    python3 worker.py                                       # works until Ctrl-C; start as many as you like
+    python3 worker.py create-index                         # once, with an admin token if the cluster is secured
+    python3 worker.py add 0 "write to Ada" "write to Bob"  # adds jobs that are due in 0 seconds
+    python3 worker.py work                                 # works until Ctrl-C; start as many as you like
+    ringkv query queue-by-due --equal-null                 # lists the jobs that the workers have given up
 
-A job is a key in one of several lanes, below jobs/{LANE}/. One request leases a lane and lists its oldest jobs. The worker does
-them, and a second request deletes them and stores the results. If it dies before that, its lease ends after 5 s, and another worker
-does the jobs again. If a job may be lost with its worker, list and delete_range in one transaction are all that a queue needs.
+A job is a record with the time at which it is due. claim moves that time to the end of a lease, so the job of a dead or slow worker
+becomes due again. A job that is given up stays, without a due time. To revive it, patch "due" to a time and "attempts" to 0.
 """
 
-import random
 import sys
-import time
 import uuid
+from datetime import datetime, timedelta, timezone
+from typing import Callable
 
 import ringkv
 
-LANES = 8  # so many workers can work at once
-BATCH = 3  # jobs that a worker takes; it must do them within its lease
+JOBS = "queue/"
+INDEX = "queue-by-due"
+TIMEOUT = 5  # seconds for one attempt
+MAX_ATTEMPTS = 3
 
 
-def add(kv: ringkv.Client, text: str) -> None:
-    """Adds a job. In each lane the oldest jobs are done first."""
-    kv.put(f"jobs/{{{random.randrange(LANES)}}}/{time.time_ns()}-{uuid.uuid4().hex[:8]}", text)
+def after(seconds: float) -> str:
+    return (datetime.now(timezone.utc) + timedelta(seconds=seconds)).isoformat()
 
 
-def do(text: str) -> str:
-    """The work itself. It may run again for the same job, so effects outside of the cluster must bear that."""
-    return text.upper()
+def add(kv: ringkv.Client, delay: float, texts: list[str]) -> None:
+    """Adds all of the jobs, or none."""
+    txn = kv.txn()
+    for text in texts:
+        txn.put_json(JOBS + uuid.uuid4().hex, {"text": text, "due": after(delay), "attempts": 0})
+    txn.commit()
 
 
-def work_on(kv: ringkv.Client, lane: int) -> bool:
-    """Does the oldest jobs of a lane. Returns whether it did."""
-    lease, jobs = f"leases/{{{lane}}}", f"jobs/{{{lane}}}/"
+def work(kv: ringkv.Client, do: Callable[[str], str]) -> None:
+    """Does jobs for ever. do may run again for the same job, so its effects outside the cluster must be safe to repeat."""
+    for item in kv.claim(INDEX, lease=TIMEOUT):
+        try:
+            attempt(kv, item, do)
+        except (ringkv.Error, KeyError, TypeError) as e:  # the last two mean a damaged job
+            print(f"{item.key}: {e!r}", file=sys.stderr)  # another worker has taken the job, or will after the lease
+
+
+def attempt(kv: ringkv.Client, item: ringkv.Item, do: Callable[[str], str]) -> None:
+    """Does a claimed job. Each write is conditional on the version, so a worker that has lost the job changes nothing."""
+    job = item.json()
+    if job["attempts"] >= MAX_ATTEMPTS:
+        kv.patch(item.key, {"due": None}, if_version=item.version)
+        return
+    attempts = job["attempts"] + 1  # is stored before the work, so that a job that kills its worker is counted too
+    counted = kv.patch(item.key, {"attempts": attempts}, if_version=item.version)
+    finish = kv.txn().if_version(item.key, counted.version)
     try:
-        taken = kv.txn().if_absent(lease).if_count(jobs, min=1).put(lease, "", ttl=5).list(jobs, limit=BATCH).commit()
-        if taken.truncated:
-            return False  # a repeated answer without its large jobs; the TTL ends the lease
-        done = kv.txn().if_version(lease, taken[0].version).delete(lease)
-        for job in taken.listed(1):
-            done.delete(job.key).put(job.key.replace("jobs/", "results/", 1), do(job.text)).add("jobs-done")
-        done.commit()
-        return True
-    except ringkv.ConditionFailedError:
-        return False  # the lane is empty, or another worker has it
-
-
-def work(kv: ringkv.Client) -> None:
-    """Does jobs for ever."""
-    with kv.watch("jobs/") as changes:
-        while True:
-            while changes.poll(0):
-                pass
-            if not any([work_on(kv, lane) for lane in range(LANES)]):
-                leased = any(kv.list("jobs/", limit=1, keys_only=True))
-                changes.poll(1 if leased else None)  # a new job; or, after a second, one whose worker has died
+        result = do(job["text"])
+    except Exception as e:
+        finish.patch(item.key, {"error": str(e), "due": after(attempts)})
+    else:
+        finish.delete(item.key).put("results/" + item.key.removeprefix(JOBS), result).add("jobs-done")
+    finish.commit()
 
 
 if __name__ == "__main__":
+    args = sys.argv[1:]
     with ringkv.Client() as client:
-        if sys.argv[1:2] == ["add"]:
-            for argument in sys.argv[2:]:
-                add(client, argument)
+        if args == ["create-index"]:
+            client.create_index(INDEX, JOBS, ["/due:time"])
+        elif len(args) > 2 and args[0] == "add" and args[1].isdecimal():
+            add(client, int(args[1]), args[2:])
+        elif args == ["work"]:
+            work(client, str.upper)
         else:
-            work(client)
+            sys.exit("usage: worker.py create-index | add SECONDS TEXT... | work")

@@ -44,7 +44,6 @@ var wallClocks = map[string]string{
 	"cmd/ringkv/bench/lock.go":                "a measurement within one process",
 	"scripts/tools/compare/program.go":        "a measurement within one machine",
 	"scripts/tools/compare/watchers.go":       "a measurement within one process",
-	"recipes/queue/main.go":                   "the approximate order of jobs",
 }
 
 // TestNoWallClockDecides shows that no decision of a running cluster depends on the wall clock, so that a clock that is wrong by an

@@ -151,11 +151,12 @@ func (r *recipes) queue() {
 	for i := range 30 {
 		jobs, results = append(jobs, fmt.Sprintf("job %02d", i)), append(results, fmt.Sprintf("JOB %02d", i))
 	}
-	r.finish("queue", append([]string{"add"}, jobs...)...)
-	workers := []*program{r.run(nil, "queue"), r.run(nil, "queue"), r.run(nil, "queue")}
+	r.finish("queue", "create-index")
+	r.finish("queue", append([]string{"add", "0"}, jobs...)...)
+	workers := []*program{r.run(nil, "queue", "work"), r.run(nil, "queue", "work"), r.run(nil, "queue", "work")}
 	r.eventually("some jobs are done", func() bool { return r.number("jobs-done") > 3 })
 	workers[0].kill()
-	r.eventually("no job is left", func() bool { left := r.values("jobs/"); return left != nil && len(left) == 0 })
+	r.eventually("no job is left", func() bool { left := r.values("queue/"); return left != nil && len(left) == 0 })
 	if got := r.values("results/"); !slices.Equal(got, results) || r.number("jobs-done") != int64(len(jobs)) {
 		r.T.Errorf("%d jobs done, with results %q", r.number("jobs-done"), got)
 	}
