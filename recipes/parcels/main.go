@@ -1,13 +1,17 @@
 // Parcels that are found by number, by depot and state, and by customer. Scans arrive late and twice, and deadlines escalate.
 //
 //	go run ./recipes/parcels create-indexes                               # once, with an admin token if the cluster is secured
-//	go run ./recipes/parcels create DE1 c7 HAM 2027-03-03T18:00:00Z       # for customer c7, at depot HAM, with a deadline
+//	go run ./recipes/parcels create DE1 c7 HAM 2027-03-03T18:00:00Z 4.90  # for customer c7, at depot HAM, with a deadline and a price
 //	go run ./recipes/parcels scan DE1 s1 sorted BRE 2027-03-01T09:00:00Z  # scan s1 says sorted, loaded or delivered
 //	go run ./recipes/parcels show DE1
 //	go run ./recipes/parcels depot BRE sorted  # the parcel that has waited longest comes first
 //	go run ./recipes/parcels customer c7       # the newest comes first
 //	go run ./recipes/parcels notify            # notifies of each event until Ctrl-C; several may run
 //	go run ./recipes/parcels sweep 90          # escalates, and removes delivered parcels after 90 days; several may run
+//	go run ./recipes/parcels dispatch 600      # offers each sorted parcel to drivers, every 600 s until it is loaded; several may run
+//	go run ./recipes/parcels settle 2027-03    # counts each customer's deliveries of that month, and sums their prices
+//
+// The price is optional. Settle a month before "sweep" removes its parcels.
 //
 // Retention waits for "notify", which must see each event, and reports an error until that has run once. Searches and sweeps report a
 // damaged record by its key, and go on.
@@ -25,14 +29,15 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/ringkv/ringkv/api/client"
 )
 
-const usage = `usage: parcels create-indexes | create NUMBER CUSTOMER DEPOT DEADLINE | scan NUMBER ID STATE DEPOT TIME | show NUMBER |
-	depot DEPOT STATE | customer CUSTOMER | notify | sweep DAYS`
+const usage = `usage: parcels create-indexes | create NUMBER CUSTOMER DEPOT DEADLINE [PRICE] | scan NUMBER ID STATE DEPOT TIME |
+	show NUMBER | depot DEPOT STATE | customer CUSTOMER | notify | sweep DAYS | dispatch SECONDS | settle MONTH`
 
 func main() {
 	cfg, err := client.ConfigFromEnv()
@@ -44,7 +49,9 @@ func main() {
 		log.Fatal(err)
 	}
 	err = run(context.Background(), carrier{c}, os.Stdout, os.Args[1:])
-	final := []error{errRefused, client.ErrInvalid, client.ErrConditionFailed, client.ErrIndexNotFound, client.ErrIndexExists}
+	final := []error{
+		errRefused, client.ErrInvalid, client.ErrConditionFailed, client.ErrIndexNotFound, client.ErrIndexExists, client.ErrMisfits,
+	}
 	if slices.ContainsFunc(final, func(target error) bool { return errors.Is(err, target) }) {
 		log.Print(err)
 		os.Exit(3)
@@ -68,12 +75,12 @@ func run(ctx context.Context, s carrier, out io.Writer, args []string) error {
 	switch {
 	case is("create-indexes", 0):
 		return s.createIndexes(ctx)
-	case is("create", 4):
+	case is("create", 4), is("create", 5):
 		deadline, err := parseTime(args[4])
 		if err != nil {
 			return err
 		}
-		return s.create(ctx, args[1], args[2], args[3], deadline)
+		return s.create(ctx, args[1], args[2], args[3], deadline, strings.Join(args[5:], ""))
 	case is("scan", 5):
 		at, err := parseTime(args[5])
 		if err != nil {
@@ -97,6 +104,10 @@ func run(ctx context.Context, s carrier, out io.Writer, args []string) error {
 		return notify(ctx, s, out)
 	case is("sweep", 1):
 		return sweepForEver(ctx, s, args[1])
+	case is("dispatch", 1):
+		return s.dispatch(ctx, args[1])
+	case is("settle", 1):
+		return s.settle(ctx, out, args[1])
 	}
 	return fmt.Errorf("%w: %s", errRefused, usage)
 }

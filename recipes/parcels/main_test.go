@@ -284,7 +284,7 @@ func TestMissingIndexNamesItsCommand(t *testing.T) {
 	inBothLanguages(t, func(t *testing.T, d *depot) {
 		ctx, cancel := context.WithTimeout(t.Context(), fleet.Patience) // for a sweep that does not end
 		defer cancel()
-		for _, command := range []string{"customer c7", "sweep 90"} {
+		for _, command := range []string{"customer c7", "sweep 90", "dispatch 600"} {
 			if _, err := d.try(ctx, command); !strings.Contains(fmt.Sprint(err), "create-indexes") || ctx.Err() != nil {
 				t.Errorf("%s: got %v", command, err)
 			}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +25,7 @@ const (
 	positions = "parcel-notifier/"      // of the consumer group
 
 	created   = "created"
+	sorted    = "sorted"
 	delivered = "delivered"
 )
 
@@ -38,7 +40,9 @@ type parcel struct {
 	Updated   time.Time `json:"updated"` // when its last event was recorded
 	Deadline  time.Time `json:"deadline"`
 	Escalated bool      `json:"escalated"`
-	Scans     []string  `json:"scans"` // the ids of all its scans
+	Scans     []string  `json:"scans"`           // the ids of all its scans
+	Price     string    `json:"price,omitempty"` // a decimal such as "4.90", which a float would round
+	Offers    int       `json:"offers,omitzero"` // how often it was offered to drivers
 }
 
 // tag ends the keys of a parcel's record and journal, and keeps them in one partition. So each change is one log entry.
@@ -78,6 +82,7 @@ func (s carrier) createIndexes(ctx context.Context) error {
 		"parcels-by-customer": {{Field: "/customer"}, {Field: "/created", Type: "time"}},
 		"parcels-by-deadline": {{Field: "/state"}, {Field: "/escalated", Type: "boolean"}, {Field: "/deadline", Type: "time"}},
 		"parcels-by-update":   {{Field: "/state"}, {Field: "/updated", Type: "time"}},
+		"parcels-by-offer":    {{Field: "/state"}, {Field: "/next_offer", Type: "time", Optional: true}},
 	} {
 		if err := s.c.CreateIndex(ctx, api.Index{Name: name, Prefix: records, Fields: fields}); err != nil {
 			return err
@@ -98,7 +103,10 @@ func read(ctx context.Context, tx *client.Tx, number string) (*parcel, error) {
 func now() time.Time { return time.Now().UTC().Truncate(time.Second) }
 
 // create registers a parcel once, however often it is called.
-func (s carrier) create(ctx context.Context, number, customer, depot string, deadline time.Time) error {
+func (s carrier) create(ctx context.Context, number, customer, depot string, deadline time.Time, price string) error {
+	if !regexp.MustCompile(`^((0|[1-9]\d{0,8})(\.\d\d?)?)?$`).MatchString(price) {
+		return fmt.Errorf("%w: the price is %q: write it as in 4.90", errRefused, price)
+	}
 	return s.c.Txn(ctx, func(tx *client.Tx) error {
 		switch p, err := read(ctx, tx, number); {
 		case err != nil:
@@ -111,7 +119,7 @@ func (s carrier) create(ctx context.Context, number, customer, depot string, dea
 		at := now()
 		tx.PutJSON(records+tag(number), parcel{
 			Number: number, Customer: customer, Depot: depot, State: created,
-			Since: at, Created: at, Updated: at, Deadline: deadline, Scans: []string{},
+			Since: at, Created: at, Updated: at, Deadline: deadline, Scans: []string{}, Price: price,
 		})
 		tx.AppendJSON(journals+tag(number), event{Number: number, ID: created, Kind: created, Depot: depot, Time: at}, client.Stamp("at"))
 		return nil
@@ -121,7 +129,7 @@ func (s carrier) create(ctx context.Context, number, customer, depot string, dea
 // scan records a scan once. Scans arrive in any order: the latest by the handheld's clock sets the state, but a delivery is final.
 // It writes a patch, because a put of the struct would drop the fields that only newer programs know.
 func (s carrier) scan(ctx context.Context, number, id, state, depot string, at time.Time) error {
-	if !slices.Contains([]string{"sorted", "loaded", delivered}, state) {
+	if !slices.Contains([]string{sorted, "loaded", delivered}, state) {
 		return fmt.Errorf("%w: the state is %q: use sorted, loaded or delivered", errRefused, state)
 	}
 	return s.c.Txn(ctx, func(tx *client.Tx) error {
@@ -139,6 +147,9 @@ func (s carrier) scan(ctx context.Context, number, id, state, depot string, at t
 			patch["state"] = state
 			patch["depot"] = depot
 			patch["since"] = at
+			if state == sorted {
+				patch["next_offer"] = now()
+			}
 		}
 		tx.Patch(records+tag(number), patch)
 		tx.AppendJSON(journals+tag(number), event{Number: number, ID: "scan " + id, Kind: state, Depot: depot, Time: at}, client.Stamp("at"))
@@ -150,17 +161,22 @@ func (s carrier) scan(ctx context.Context, number, id, state, depot string, at t
 func (s carrier) each(ctx context.Context, index string, opts client.QueryOptions, fn func(client.Item) error) error {
 	var failures []error
 	for item, err := range s.c.Query(ctx, index, opts) {
-		if errors.Is(err, client.ErrIndexNotFound) {
-			return fmt.Errorf(`an index is missing: run "parcels create-indexes" with an admin token: %w`, err)
-		}
 		if err != nil {
-			return err
+			return withAdvice(err)
 		}
 		if err := fn(item); err != nil {
 			failures = append(failures, err)
 		}
 	}
 	return errors.Join(failures...)
+}
+
+// withAdvice names the command that creates a missing index.
+func withAdvice(err error) error {
+	if errors.Is(err, client.ErrIndexNotFound) {
+		return fmt.Errorf(`an index is missing: run "parcels create-indexes" with an admin token: %w`, err)
+	}
+	return err
 }
 
 // sweep escalates the overdue parcels, and removes delivered ones whose last event is older than retention.
@@ -173,7 +189,7 @@ func (s carrier) sweep(ctx context.Context, at time.Time, retention time.Duratio
 	misfits := client.QueryOptions{Misfits: true}
 	failures := []error{reportAll("parcels-by-deadline", misfits), reportAll("parcels-by-update", misfits)}
 	escalate := func(item client.Item) error { return s.escalate(ctx, item) }
-	for _, state := range []string{created, "sorted", "loaded"} { // a query has no "not delivered", so each other state gets its own
+	for _, state := range []string{created, sorted, "loaded"} { // a query has no "not delivered", so each other state gets its own
 		failures = append(failures, s.each(ctx, "parcels-by-deadline", client.QueryOptions{Equal: []any{state, false}, End: at}, escalate))
 		failures = append(failures, report("parcels-by-deadline", state, nil), report("parcels-by-deadline", state, false, nil))
 	}

@@ -1,19 +1,24 @@
 """Parcels that are found by number, by depot and state, and by customer. Scans arrive late and twice, and deadlines escalate.
 
     python3 parcels.py create-indexes                               # once, with an admin token if the cluster is secured
-    python3 parcels.py create DE1 c7 HAM 2027-03-03T18:00:00Z       # for customer c7, at depot HAM, with a deadline
+    python3 parcels.py create DE1 c7 HAM 2027-03-03T18:00:00Z 4.90  # for customer c7, at depot HAM, with a deadline and a price
     python3 parcels.py scan DE1 s1 sorted BRE 2027-03-01T09:00:00Z  # scan s1 says sorted, loaded or delivered
     python3 parcels.py show DE1
     python3 parcels.py depot BRE sorted  # the parcel that has waited longest comes first
     python3 parcels.py customer c7       # the newest comes first
     python3 parcels.py notify            # notifies of each event until Ctrl-C; several may run
     python3 parcels.py sweep 90          # escalates, and removes delivered parcels after 90 days; several may run
+    python3 parcels.py dispatch 600      # offers each sorted parcel to drivers, every 600 s until it is loaded; several may run
+    python3 parcels.py settle 2027-03    # counts each customer's deliveries of that month, and sums their prices
+
+The price is optional. Settle a month before "sweep" removes its parcels.
 
 Retention waits for "notify", which must see each event. Searches and sweeps report a damaged record by its key, and go on.
 
 A command exits with 3 if it is refused, if an index is missing, or if it has met a damaged record. After any other error, run it again.
 """
 
+import json
 import re
 import sys
 import time
@@ -71,6 +76,8 @@ def decode(item: ringkv.Item) -> Parcel:
         for field, kind in FIELDS.items():
             if not isinstance(p, dict) or not isinstance(p.get(field), kind):
                 raise ValueError(f"it has no {field} of the type {kind.__name__}")
+        if not isinstance(p.get("offers", 0), int):
+            raise ValueError("its offers are no integer")
         for field in ("since", "created", "updated", "deadline"):
             stored_time(p[field])
         if item.key != RECORDS + tag(p["number"]):
@@ -93,16 +100,21 @@ def create_indexes(kv: ringkv.Client) -> None:
     kv.create_index("parcels-by-customer", RECORDS, ["/customer", "/created:time"])
     kv.create_index("parcels-by-deadline", RECORDS, ["/state", "/escalated:boolean", "/deadline:time"])
     kv.create_index("parcels-by-update", RECORDS, ["/state", "/updated:time"])
+    kv.create_index("parcels-by-offer", RECORDS, ["/state", "/next_offer:time"], optional=["/next_offer"])
 
 
-def create(tx: ringkv.Tx, number: str, customer: str, depot: str, deadline: str) -> None:
+def create(tx: ringkv.Tx, number: str, customer: str, depot: str, deadline: str, price: str = "") -> None:
     """Registers a parcel once, however often it is called. customer is an id: names do not belong in indexes."""
     parse_time(deadline)
+    if price and not re.fullmatch(r"(0|[1-9]\d{0,8})(\.\d\d?)?", price, re.ASCII):
+        raise Refused(f"the price is {price!r}: write it as in 4.90")
     item = tx.get(RECORDS + tag(number))
     if item is None:
         at = now()
         p = dict(number=number, customer=customer, depot=depot, state="created", since=at, created=at, updated=at, deadline=deadline,
                  escalated=False, scans=[])
+        if price:
+            p["price"] = price  # as text, because a float would round it
         tx.put_json(RECORDS + tag(number), p)
         tx.append(JOURNALS + tag(number), dict(number=number, id="created", kind="created", depot=depot, time=at), stamp="at")
     elif decode(item)["customer"] != customer:
@@ -120,6 +132,8 @@ def scan(tx: ringkv.Tx, number: str, id: str, state: str, depot: str, at: str) -
     patch: Parcel = {"scans": [*p["scans"], id], "updated": now()}
     if p["state"] != "delivered" and (state == "delivered" or p["state"] == "created" or later):
         patch.update(state=state, depot=depot, since=at)
+        if state == "sorted":
+            patch["next_offer"] = now()
     tx.patch(RECORDS + tag(number), patch)  # the fields of other programs keep their bytes
     tx.append(JOURNALS + tag(number), dict(number=number, id="scan " + id, kind=state, depot=depot, time=at), stamp="at")
 
@@ -145,15 +159,12 @@ def remove(kv: ringkv.Client, item: ringkv.Item, due: datetime) -> None:
 def each(kv: ringkv.Client, index: str, fn: Callable[[ringkv.Item], None], **query: Any) -> int:
     """Calls fn for the records of a query. It goes on if fn fails, so that one damaged record hides no other, and counts the failures."""
     failures = 0
-    try:
-        for item in kv.query(index, **query):
-            try:
-                fn(item)
-            except (Refused, ringkv.Error) as e:
-                print(e, file=sys.stderr)
-                failures += 1
-    except ringkv.IndexNotFoundError as e:
-        raise Refused(f'an index is missing: run "parcels.py create-indexes" with an admin token: {e}') from None
+    for item in kv.query(index, **query):
+        try:
+            fn(item)
+        except (Refused, ringkv.Error) as e:
+            print(e, file=sys.stderr)
+            failures += 1
     return failures
 
 
@@ -183,9 +194,48 @@ def sweep_for_ever(kv: ringkv.Client, days: str) -> None:
     while True:
         try:
             sweep(kv, datetime.now(timezone.utc), timedelta(days=int(days)))
+        except ringkv.IndexNotFoundError:
+            raise
         except ringkv.Error as e:
             print(e, file=sys.stderr)
         time.sleep(1)
+
+
+def dispatch(kv: ringkv.Client, lease: str) -> None:
+    """Offers sorted parcels to drivers. claim moves next_offer to the end of the lease, so one that is still sorted is offered again."""
+    if not lease.isdecimal() or not 1 <= int(lease) <= 65535:
+        raise Refused(f"the lease is {lease!r}: give 1 to 65535 seconds")
+    for item in kv.claim("parcels-by-offer", equal=["sorted"], lease=int(lease)):
+        try:
+            offer(kv, item)
+        except (Refused, ringkv.Error) as e:
+            print(e, file=sys.stderr)  # the parcel is due again after the lease
+
+
+def offer(kv: ringkv.Client, item: ringkv.Item) -> None:
+    """Records an event, which "notify" passes on to the depot's drivers. Does nothing if the record has changed since the claim."""
+    p = decode(item)
+    offers = p.get("offers", 0) + 1
+    event = dict(number=p["number"], id=f"offer {offers}", kind="offered", depot=p["depot"], time=now())
+    txn = kv.txn().if_version(item.key, item.version)
+    txn.patch(item.key, {"offers": offers, "updated": event["time"]})
+    txn.append(JOURNALS + tag(p["number"]), event, stamp="at")
+    txn.otherwise().commit()
+
+
+def settle(kv: ringkv.Client, month: str) -> None:
+    """Prints a line for each customer with deliveries in a month, in UTC. All lines are true at one point in time, and the sums are exact.
+
+    A price such as "4,90" fails the total, and is not skipped.
+    """
+    if not re.fullmatch(r"[1-8]\d{3}-(0[1-9]|1[0-2])", month, re.ASCII):
+        raise Refused(f"the month is {month!r}: write it as in 2027-03")
+    start = parse_time(month + "-01T00:00:00Z")
+    end = (start + timedelta(days=31)).replace(day=1)
+    where = [ringkv.In("/state", "delivered"), ringkv.Between("/since", start, end)]
+    for group in kv.totals(RECORDS, where=where, group_by=["/customer"], of=["/price:decimal"]):
+        customer = json.dumps(group.by[0], ensure_ascii=False)
+        print(f'{{"customer":{customer},"parcels":{group.count},"priced":{group.of[0].count},"sum":{group.of[0].sum or 0}}}')
 
 
 def notify(tx: ringkv.Tx, entry: ringkv.GroupEntry) -> None:
@@ -209,25 +259,32 @@ def run(kv: ringkv.Client, command: str = "", *args: str) -> None:
     commands: Dict[Tuple[str, int], Callable[[], None]] = {
         ("create-indexes", 0): lambda: create_indexes(kv),
         ("create", 4): lambda: kv.run_transaction(lambda tx: create(tx, *args)),
+        ("create", 5): lambda: kv.run_transaction(lambda tx: create(tx, *args)),
         ("scan", 5): lambda: kv.run_transaction(lambda tx: scan(tx, *args)),
         ("show", 1): lambda: show(existing(kv, *args)),
         ("depot", 2): lambda: search(kv, "parcels-by-depot", equal=args),
         ("customer", 1): lambda: search(kv, "parcels-by-customer", equal=args, reverse=True),
         ("notify", 0): lambda: kv.consume(journals=JOURNALS, positions=POSITIONS, effects=[NOTICES], handle=notify, max_lag=MAX_LAG),
         ("sweep", 1): lambda: sweep_for_ever(kv, *args),
+        ("dispatch", 1): lambda: dispatch(kv, *args),
+        ("settle", 1): lambda: settle(kv, *args),
     }
     if not all(arg and not re.search("[\ud800-\udfff]", arg) for arg in args):
         raise Refused("an argument is empty, or not in UTF-8")
     if (command, len(args)) not in commands:
-        raise Refused("usage: parcels.py create-indexes | create NUMBER CUSTOMER DEPOT DEADLINE | scan NUMBER ID STATE DEPOT TIME | "
-                      "show NUMBER | depot DEPOT STATE | customer CUSTOMER | notify | sweep DAYS")
-    commands[command, len(args)]()
+        raise Refused("usage: parcels.py create-indexes | create NUMBER CUSTOMER DEPOT DEADLINE [PRICE] | "
+                      "scan NUMBER ID STATE DEPOT TIME | show NUMBER | depot DEPOT STATE | customer CUSTOMER | notify | sweep DAYS | "
+                      "dispatch SECONDS | settle MONTH")
+    try:
+        commands[command, len(args)]()
+    except ringkv.IndexNotFoundError as e:
+        raise Refused(f'an index is missing: run "parcels.py create-indexes" with an admin token: {e}') from None
 
 
 if __name__ == "__main__":
     with ringkv.Client() as client:
         try:
             run(client, *sys.argv[1:])
-        except (Refused, ringkv.InvalidRequestError, ringkv.ConditionFailedError) as refusal:
+        except (Refused, ringkv.InvalidRequestError, ringkv.ConditionFailedError, ringkv.MisfitsError) as refusal:
             print(refusal, file=sys.stderr)
             sys.exit(3)

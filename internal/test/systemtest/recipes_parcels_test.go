@@ -28,7 +28,8 @@ func TestParcelsRecipe(t *testing.T) {
 	fleet.InBothShapes(t, testParcels)
 }
 
-func testParcels(t *testing.T) {
+// startParcels starts a cluster with the indexes of the recipe.
+func startParcels(t *testing.T) *recipes {
 	python, err := exec.LookPath("python3")
 	if err != nil && os.Getenv("CI") == "" {
 		t.Skip(err)
@@ -41,6 +42,11 @@ func testParcels(t *testing.T) {
 	for _, program := range parcelPrograms {
 		r.eventually(program+" creates the indexes", func() bool { return r.run(nil, program, "create-indexes").Wait() == nil })
 	}
+	return r
+}
+
+func testParcels(t *testing.T) {
+	r := startParcels(t)
 	commands := [][]string{{"parcels", "notify"}, {"parcels.py", "sweep", "0"}, {"parcels.py", "notify"}, {"parcels", "sweep", "0"}}
 	var workers []*program
 	for _, command := range commands {
@@ -133,7 +139,7 @@ func (r *recipes) checkParcelSearches(program string, carried *sync.Map) {
 // checkParcelIndexes requires that each index has exactly the parcels that are left, and no misfit.
 func (r *recipes) checkParcelIndexes(left []string) {
 	want := slices.Sorted(slices.Values(left))
-	for _, name := range []string{"parcels-by-depot", "parcels-by-customer", "parcels-by-deadline", "parcels-by-update"} {
+	for _, name := range []string{"parcels-by-depot", "parcels-by-customer", "parcels-by-deadline", "parcels-by-update", "parcels-by-offer"} {
 		if got := r.indexedParcels(name, client.QueryOptions{}); !slices.Equal(got, want) {
 			r.T.Errorf("%s has %q, want %q", name, got, want)
 		}
