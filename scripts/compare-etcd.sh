@@ -40,6 +40,10 @@
 #                --rows sum,sum-indexed,count-indexed,count,count-beside
 #   pacing       transfers beside continuous totals; --rows one-total,four-totals,small-totals; --clients 8
 #   footprint    DBSIZE, and the memory of totals, with the highest number of --keys; --keys 10000000
+#   bulk         an import, a back-fill and a delete of 200,000 records, on an idle cluster and beside a service;
+#                --rows idle,beside-update,beside-import,beside-delete; --clients 16
+#   claims       dispatchers that claim due jobs, beside PostgreSQL's SKIP LOCKED; --rows backlog,light,rare; --clients 2,8,32;
+#                backlog and light take two fifths of --seconds, and rare runs only with the first number of --clients
 #
 # The flags behind each table show its defaults. --deadline, such as 5s, limits each call of the Go SDK and of Python.
 # --quota, such as 0.25, gives each node of these tables that share of a core, and leaves out PostgreSQL. It needs root or a
@@ -73,7 +77,8 @@ unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 
 readonly server_version=v3.7.3
 readonly etcd_tables='goals operations sizes nodes values connections watchers listings orders scale'
-readonly all_tables="$etcd_tables shop neighbors outage crowds callers hotkeys puts uncontended ledgers floods work totals pacing footprint"
+readonly own_tables='shop neighbors outage crowds callers hotkeys puts uncontended ledgers floods work totals pacing footprint bulk claims'
+readonly all_tables="$etcd_tables $own_tables"
 
 rounds=2
 seconds=5
@@ -129,7 +134,7 @@ parse_flags() {
 	[[ $seconds =~ ^[1-9][0-9]?$ ]] || die "--seconds $seconds: want 1 to 99"
 	[[ $keys =~ ^[1-9][0-9]{0,7}(,[1-9][0-9]{0,7})*$ ]] || die "--keys $keys: want numbers up to 99999999, separated by commas"
 	[[ $only =~ ^(|etcd|ringkv)$ ]] || die "--only $only: want etcd or ringkv"
-	[ "$only" != etcd ] || ! wants "${all_tables#"$etcd_tables"}" || die "--only etcd wants tables among $etcd_tables"
+	[ "$only" != etcd ] || ! wants "$own_tables" || die "--only etcd wants tables among $etcd_tables"
 }
 
 require() {
@@ -240,7 +245,7 @@ if [ "$only" != ringkv ] && wants "$etcd_tables"; then
 	systems+=(-etcd "$etcd")
 	versions+=", etcd $server_version"
 fi
-if [ "$only" != ringkv ] && wants 'shop totals'; then
+if [ "$only" != ringkv ] && wants 'shop totals claims'; then
 	find_postgres
 	systems+=(-postgres "$postgres")
 	versions+=", $("$postgres/postgres" --version)"

@@ -273,6 +273,8 @@ type result struct {
 	outage               outage  // only if the table has it
 	shared               shared  // only if the table has it
 	reports              *result // of the totals beside the load; only if the table has them
+	bulk                 *result // of bulk work, whose operations are records; only if the row has some
+	lostRaces            int     // of claims; only if the table has them
 	outcomes             outcomes
 
 	ops, failed        int

@@ -39,7 +39,8 @@ type config struct {
 }
 
 // allRows are the names for -rows.
-const allRows = goalRows + "," + shopRows + "," + floodRows + "," + workRows + "," + reportRows + "," + pacingRows
+const allRows = goalRows + "," + shopRows + "," + floodRows + "," + workRows + "," + reportRows + "," + pacingRows + "," +
+	bulkRows + "," + claimRows
 
 // warmup is the load's time before each measurement.
 const warmup = time.Second
@@ -132,7 +133,7 @@ func (cfg *config) measure(ctx context.Context, name string) error {
 		"listings": listings, "orders": orders, "scale": scale, "hotkeys": hotkeysTable,
 		"shop": shopTable, "neighbors": neighborsTable, "outage": outageTable, "crowds": crowdsTable, "callers": callersTable,
 		"puts": putsTable, "uncontended": uncontendedTable, "ledgers": ledgersTable, "floods": floodsTable, "work": workTable,
-		"totals": reportsTable, "pacing": pacingTable, "footprint": footprintTable,
+		"totals": reportsTable, "pacing": pacingTable, "footprint": footprintTable, "bulk": bulkTable, "claims": claimsTable,
 	}[name]
 	if !found {
 		return errors.New("no such table")

@@ -28,6 +28,7 @@ type postgres struct {
 	bin string   // directory of its programs
 	dir string   // for its data and the files of pgbench
 	env []string // leads its client programs to the primary
+	url string   // leads a driver there
 }
 
 func (*postgres) name() string { return "PostgreSQL" }
@@ -65,6 +66,7 @@ func (p *postgres) start(ctx context.Context, dir string, clients int) error {
 		create := p.command("pg_basebackup", "-D", data, "--write-recovery-conf", "--checkpoint=fast")
 		if i == 0 {
 			p.env = []string{"PGHOST=" + host, "PGPORT=" + port, "PGUSER=bench", "PGPASSWORD=" + password, "PGDATABASE=postgres"}
+			p.url = fmt.Sprintf("postgres://bench:%s@%s/postgres?sslmode=disable", password, addr)
 			create = p.command("initdb", "-D", data, "--username=bench", "--auth=md5", "--pwfile", passwordFile) // connects faster than SCRAM
 		}
 		create.SysProcAttr = &syscall.SysProcAttr{Credential: owner}

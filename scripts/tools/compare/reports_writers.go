@@ -17,6 +17,9 @@ const pacingRows = "one-total,four-totals,small-totals"
 // defaultWriters is the number of clients that transfer.
 const defaultWriters = 8
 
+// keptRate compares a load beside other work to its baseline, which is the same load alone.
+var keptRate = column{"of the rate alone", func(r *result) float64 { return 100 / rateRatio.value(r) }, "%.0f %%"}
+
 // reportLoad is callers that repeat a total without a pause.
 type reportLoad struct {
 	row, what string
@@ -26,12 +29,11 @@ type reportLoad struct {
 
 // pacingTable shows what continuous totals take from writers that transfer between the same records.
 func pacingTable(ctx context.Context, cfg *config) (*table, error) {
-	kept := column{"of the rate alone", func(r *result) float64 { return 100 / rateRatio.value(r) }, "%.0f %%"}
 	reportRate := column{"totals/s", func(r *result) float64 { return r.reports.perSecond() }, "%.1f"}
 	reportTime := column{"p50 of a total", func(r *result) float64 { return ms(r.reports.p50) }, "%.1f ms"}
 	share := func(r *result) float64 { return 100 * r.busiestCPU.Seconds() / r.elapsed.Seconds() }
 	busiest := column{"busiest node", share, "%.0f %% of a core"}
-	t := &table{about: "transfers among a million records", columns: []column{perSecond, kept, p99, reportRate, reportTime, busiest}}
+	t := &table{about: "transfers among a million records", columns: []column{perSecond, keptRate, p99, reportRate, reportTime, busiest}}
 	return t, cfg.withBuilds(ctx, localNodes, func(shops []shop) error {
 		for _, s := range shops {
 			err := s.(ringkvShop).withClient(func(c *client.Client) error { return cfg.measurePacing(ctx, t, s.(ringkvShop), c) })
@@ -134,9 +136,12 @@ func (l *reportLoad) start(ctx context.Context, c *client.Client) (stop func() (
 }
 
 // transferWeight moves a gram from one shipment to another.
-func transferWeight(ctx context.Context, w *worker) error {
-	from := w.rand.IntN(shipments)
-	to := (from + 1 + w.rand.IntN(shipments-1)) % shipments
+func transferWeight(ctx context.Context, w *worker) error { return transferAmong(ctx, w, shipments) }
+
+// transferAmong moves a gram between two of the first n shipments.
+func transferAmong(ctx context.Context, w *worker, n int) error {
+	from := w.rand.IntN(n)
+	to := (from + 1 + w.rand.IntN(n-1)) % n
 	txn := client.NewTxn().AddField(shipmentKey(shipmentPrefix, from), "/weight", -1).AddField(shipmentKey(shipmentPrefix, to), "/weight", 1)
 	_, err := w.store.(sdkStore).client.Transact(ctx, txn)
 	return err

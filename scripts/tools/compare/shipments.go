@@ -60,13 +60,7 @@ func (s ringkvShop) storeRecords(ctx context.Context, indexes []api.Index, n int
 				return err
 			}
 		}
-		_, err := c.Import(ctx, func(yield func(client.Item, error) bool) {
-			for i := range n {
-				if !yield(record(i), nil) {
-					return
-				}
-			}
-		}, client.ImportOptions{})
+		_, err := importRecords(ctx, c, n, record)
 		return err
 	})
 	if err != nil {
@@ -77,4 +71,16 @@ func (s ringkvShop) storeRecords(ctx context.Context, indexes []api.Index, n int
 		err = cmp.Or(err, n.cacheTables())
 	}
 	return err
+}
+
+// importRecords imports n records, and returns how many it has written.
+func importRecords(ctx context.Context, c *client.Client, n int, record func(i int) client.Item) (int, error) {
+	done, err := c.Import(ctx, func(yield func(client.Item, error) bool) {
+		for i := range n {
+			if !yield(record(i), nil) {
+				return
+			}
+		}
+	}, client.ImportOptions{})
+	return done.Written, err
 }

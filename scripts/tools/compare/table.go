@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -29,6 +30,23 @@ type column struct {
 	format string
 }
 
+// only returns a column that is empty for the results to which it does not apply.
+func (c column) only(applies func(r *result) bool) column {
+	return column{c.title, func(r *result) float64 {
+		if !applies(r) {
+			return math.NaN()
+		}
+		return c.value(r)
+	}, c.format}
+}
+
+func (c column) cell(value float64) string {
+	if math.IsNaN(value) {
+		return ""
+	}
+	return fmt.Sprintf(c.format, value)
+}
+
 func (t *table) add(what string, s interface{ name() string }, r *result) {
 	at := slices.IndexFunc(t.rows, func(r *row) bool { return r.what == what && r.system == s.name() })
 	if at < 0 {
@@ -38,7 +56,7 @@ func (t *table) add(what string, s interface{ name() string }, r *result) {
 	t.rows[at].results = append(t.rows[at].results, r)
 	figures := make([]string, len(t.columns))
 	for i, c := range t.columns {
-		figures[i] = fmt.Sprintf(c.format, c.value(r))
+		figures[i] = c.cell(c.value(r))
 	}
 	say(fmt.Sprintf("%-6s  %s:", s.name(), what), strings.Join(figures, "  "))
 	if r.failed > 0 {
@@ -60,7 +78,7 @@ func (t *table) print(w io.Writer) error {
 	for _, row := range t.rows {
 		cells := []string{row.what, row.system}
 		for _, c := range t.columns {
-			cells = append(cells, fmt.Sprintf(c.format, row.median(c.value)))
+			cells = append(cells, c.cell(row.median(c.value)))
 		}
 		if _, err := fmt.Fprintf(w, "| %s |\n", strings.Join(cells, " | ")); err != nil {
 			return err
