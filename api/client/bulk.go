@@ -120,7 +120,8 @@ func (b *bulk) commit(ctx context.Context, t *Txn, newKey func(of []byte) string
 		if newKey != nil {
 			cl.setIdempotencyKey(newKey(t.req.Then[0].Key))
 		}
-		done, began := b.rest.await(ctx), time.Now()
+		done := b.rest.await(ctx)
+		began := time.Now()
 		_, err := b.c.do(ctx, cl)
 		done(time.Since(began))
 		if err == nil || !isTemporary(err) || time.Now().After(until) || !pauseAfterConflict(ctx, n) {

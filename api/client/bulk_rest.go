@@ -16,8 +16,8 @@ const (
 	restFactor = 4
 	// maxRest limits the rest after a commit that was slow for another reason, such as an election.
 	maxRest = 5 * time.Second
-	// sharedFor is how long the last response of a node counts. Commits go to all nodes, but the other clients may use only one.
-	sharedFor = 2 * maxRest
+	// otherClientsFor is how long the last response of a node counts. Commits go to all nodes, but the other clients may use only one.
+	otherClientsFor = 2 * maxRest
 )
 
 // rester makes one piece of bulk work yield. While a node has other clients, the work runs one commit at a time, and rests after each.
@@ -50,11 +50,20 @@ func (r *rester) await(ctx context.Context) (done func(took time.Duration)) {
 	}
 }
 
+// listPage is Client.listPage in its turn. A page counts as a commit.
+func (r *rester) listPage(ctx context.Context, opts *ListOptions, left int, cursor string) (listedPage, error) {
+	done := r.await(ctx)
+	began := time.Now()
+	page, err := r.c.listPage(ctx, opts, left, cursor)
+	done(time.Since(began))
+	return page, err
+}
+
 // hasOtherClients reports whether any node has said so in its last response to bulk work.
 func (c *Client) hasOtherClients() bool {
 	return slices.ContainsFunc(c.topo.Load().nodes, func(e *endpoint) bool {
-		at := e.sharedAt.Load()
-		return at != 0 && time.Duration(e.now()-at) < sharedFor
+		at := e.otherClientsAt.Load()
+		return at != 0 && time.Duration(e.now()-at) < otherClientsFor
 	})
 }
 
@@ -64,7 +73,7 @@ func (e *endpoint) noteOtherClients(has bool) {
 	if has {
 		at = e.now()
 	}
-	e.sharedAt.Store(at)
+	e.otherClientsAt.Store(at)
 }
 
 // asBulk marks cl as bulk work, which its node does not take for another client.

@@ -85,22 +85,14 @@ func (d *dispatcher) next(ctx context.Context) (Item, error) {
 		switch {
 		case item.Version != 0:
 			return item, nil
-		case err != nil && ctx.Err() == nil && !isTransient(err) && !errors.Is(err, ErrUnknownOutcome):
+		case err != nil && ctx.Err() == nil && !isOutage(err):
 			return Item{}, err
-		case err != nil || rests: // if a claim with an unknown outcome has succeeded, its lease ends
+		case err != nil || rests: // if a claim with an unknown outcome has succeeded, its lease expires
 			d.drawn = nil
-			d.rest(ctx)
+			d.c.sleep(ctx, claimRest/2+rand.N(claimRest), nil)
 		}
 	}
 	return Item{}, &Error{Op: opClaim, Err: d.c.whyStopped(ctx)}
-}
-
-func (d *dispatcher) rest(ctx context.Context) {
-	select {
-	case <-time.After(claimRest/2 + rand.N(claimRest)):
-	case <-ctx.Done():
-	case <-d.c.lifetime.Done():
-	}
 }
 
 // try makes one attempt. If it claims nothing, rests says that there is too little work for all dispatchers.
@@ -147,8 +139,8 @@ func (d *dispatcher) patch() any {
 	return patch
 }
 
-// findField returns the steps to the field that says when a record is due. A query comes first, because the list of indexes does
-// not say why it lacks one.
+// findField returns the steps to the field that says when a record is due. It queries first, because only the error of a query says
+// why an index is missing.
 func (d *dispatcher) findField(ctx context.Context) (_ []string, err error) {
 	ctx, o := d.c.observe(ctx, opClaim, "")
 	defer o.end(&err)
@@ -172,7 +164,7 @@ func (d *dispatcher) findField(ctx context.Context) (_ []string, err error) {
 
 func shortForms(fields []api.IndexField) (forms []string) {
 	for _, f := range fields {
-		forms = append(forms, f.Field+":"+cmp.Or(f.Type, string(fieldindex.Text)))
+		forms = append(forms, f.Field+":"+f.Type)
 	}
 	return forms
 }

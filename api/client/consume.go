@@ -205,7 +205,7 @@ func mayPass(err error) bool {
 	if _, fromClient := errors.AsType[*Error](err); !fromClient {
 		return false
 	}
-	return isTransient(err) || errors.Is(err, ErrUnknownOutcome) || errors.Is(err, ErrConflict) || errors.Is(err, ErrDiskFull) ||
+	return isOutage(err) || errors.Is(err, ErrConflict) || errors.Is(err, ErrDiskFull) ||
 		errors.Is(err, ErrCursorTooOld) || errors.Is(err, ErrCorrupt)
 }
 

@@ -28,11 +28,11 @@ type endpoint struct {
 
 	headerless atomic.Bool // as in identity; false after a failure
 
-	respondedAt atomic.Int64 // time of the last response; 0 if none came since the last failure
-	responded   atomic.Bool  // a response came before the last failure
-	failures    atomic.Int32 // failed attempts in a row
-	probeAt     atomic.Int64 // time of the next probe
-	sharedAt    atomic.Int64 // time of the last response to bulk work, if that said that the node has other clients; else 0
+	respondedAt    atomic.Int64 // time of the last response; 0 if none came since the last failure
+	responded      atomic.Bool  // a response came before the last failure
+	failures       atomic.Int32 // failed attempts in a row
+	probeAt        atomic.Int64 // time of the next probe
+	otherClientsAt atomic.Int64 // time of the last response to bulk work, if that said that the node has other clients; else 0
 
 	lanes lanes
 	txns  txnLoad

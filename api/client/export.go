@@ -121,7 +121,7 @@ func (e *export) request() (request, error) {
 		if err := it.UnmarshalJSON(e.last); err != nil {
 			return request{}, malformed(err)
 		}
-		rest.Start = e.c.space.full(e.c.space.after(string(it.Key)))
+		rest.Start = e.c.space.full(string(it.Key) + "\x00")
 	}
 	return rest.request(0, "")
 }

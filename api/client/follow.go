@@ -81,7 +81,7 @@ func (r *journalReader) follow(ctx context.Context, yield func(Entry, error) boo
 	watching.Go(func() { r.watchCounter(r.c.unobserved(ctx), wake) })
 	for r.deliver(ctx, view.entries, yield) {
 		if !view.more {
-			r.sleep(ctx, followPoll, wake)
+			r.c.sleep(ctx, followPoll, wake)
 		}
 		if view, err = r.nextWithRetries(ctx); err != nil {
 			return err
@@ -113,7 +113,7 @@ func (r *journalReader) nextWithRetries(ctx context.Context) (journalView, error
 		if err == nil || !stopped() && !isTransient(err) {
 			return view, err
 		}
-		r.sleep(ctx, maxPause, nil)
+		r.c.sleep(ctx, maxPause, nil)
 	}
 	return journalView{}, r.failed(r.c.whyStopped(ctx))
 }
@@ -128,15 +128,18 @@ func isTransient(err error) bool {
 		errors.Is(err, context.DeadlineExceeded) // a call gives up shortly before its context ends
 }
 
+// isOutage is isTransient for a write that is safe to repeat.
+func isOutage(err error) bool { return isTransient(err) || errors.Is(err, ErrUnknownOutcome) }
+
 // sleep waits for d, for wake, or for the end of ctx or of the client.
-func (r *journalReader) sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
+func (c *Client) sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 	case <-wake:
 	case <-ctx.Done():
-	case <-r.c.lifetime.Done():
+	case <-c.lifetime.Done():
 	}
 }
 

@@ -62,18 +62,19 @@ func (s keySpace) start(prefix, start string) string {
 	return s.bound(start)
 }
 
-// after returns the caller's name of the first possible key after key. A bound is no longer than a key, so after one of the greatest
-// length it is the next one that is not longer.
-func (s keySpace) after(key string) string {
-	next := []byte(key)
-	for len(next) > 0 && next[len(next)-1] == 0xff {
-		next = next[:len(next)-1]
+// fitStart returns a full start that nodes accept. The key after k is k+"\x00", but that is too long for a bound if k has the greatest
+// length. No key lies between it and the next shorter or equally long one.
+func fitStart(start string) string {
+	key, isAfter := strings.CutSuffix(start, "\x00")
+	if !isAfter || len(key) != api.MaxKeyBytes {
+		return start
 	}
-	if len(s)+len(key) < api.MaxKeyBytes || len(next) == 0 {
-		return key + "\x00"
+	for i := len(key) - 1; i >= 0; i-- {
+		if key[i] != 0xff {
+			return key[:i] + string([]byte{key[i] + 1})
+		}
 	}
-	next[len(next)-1]++
-	return string(next)
+	return start
 }
 
 // short returns the caller's name of a key or lock, "" if it lies outside.

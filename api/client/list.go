@@ -42,6 +42,8 @@ type ListOptions struct {
 	// OnMisfits says what happens if a record might match, but has a field that does not fit its type. By default the result lacks the
 	// record, and Config.OnMisfits is called. With api.MisfitsFail, the call ends with ErrMisfits.
 	OnMisfits api.OnMisfits
+
+	isBulk bool // see call.asBulk
 }
 
 // defaultPageSize is the number of items for each request of a listing or a query.
@@ -68,8 +70,12 @@ func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, err
 
 // list yields the items of List, and adds up the misfits of its pages.
 func (c *Client) list(ctx context.Context, opts *ListOptions, misfits *api.Misfits, yield func(Item, error) bool) error {
+	read := c.listPage
+	if opts.isBulk {
+		read = c.newRester().listPage
+	}
 	for left, cursor := opts.Limit, ""; ; {
-		page, err := c.listPage(ctx, opts, left, cursor)
+		page, err := read(ctx, opts, left, cursor)
 		if err != nil {
 			return err
 		}
@@ -110,6 +116,9 @@ func (c *Client) listPage(ctx context.Context, opts *ListOptions, left int, curs
 	cl := &call{op: "list", timed: opts.isFiltered(), req: req}
 	if opts.Snapshot || opts.isFiltered() { // the node may look for a moment or for matches for long, and another node would begin anew
 		cl.minTimeout = c.cfg.WriteTimeout
+	}
+	if opts.isBulk {
+		cl.asBulk()
 	}
 	page, err := fetchPage(ctx, c, cl)
 	if opts.isFiltered() {
@@ -232,7 +241,7 @@ func (o *ListOptions) filteredRequest(limit int, cursor string) (request, error)
 	}
 	r := api.ListRequest{Limit: limit, Cursor: cursor, Where: where, OnMisfits: o.OnMisfits}
 	if cursor == "" {
-		r.Prefix, r.Start, r.End, r.Delimiter = o.Prefix, o.Start, o.End, o.Delimiter
+		r.Prefix, r.Start, r.End, r.Delimiter = o.Prefix, fitStart(o.Start), o.End, o.Delimiter
 		r.Reverse, r.KeysOnly = o.Reverse, o.KeysOnly
 	}
 	if o.Snapshot {
@@ -246,7 +255,7 @@ func (o *ListOptions) filteredRequest(limit int, cursor string) (request, error)
 func (o *ListOptions) query() url.Values {
 	query := url.Values{}
 	for name, value := range map[string]string{
-		api.QueryPrefix: o.Prefix, api.QueryStart: o.Start, api.QueryEnd: o.End, api.QueryDelimiter: o.Delimiter,
+		api.QueryPrefix: o.Prefix, api.QueryStart: fitStart(o.Start), api.QueryEnd: o.End, api.QueryDelimiter: o.Delimiter,
 	} {
 		if value != "" {
 			query.Set(name, value)

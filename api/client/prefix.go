@@ -29,12 +29,13 @@ func (c *Client) DeletePrefix(ctx context.Context, prefix string) (_ int, err er
 // heldKeyBytes bounds the memory for the keys that ListDeletable has checked. It lists the rest twice.
 const heldKeyBytes = 32 << 20
 
-// ListDeletable lists the keys with a prefix, for DeleteItems. If one of them is protected, it yields only an error.
+// ListDeletable lists the keys with a prefix, for DeleteItems. If one of them is protected, it yields only an error. Like DeleteItems, it
+// rests while the nodes have other clients.
 //
 // Errors: *Error; ErrProtected.
 func (c *Client) ListDeletable(ctx context.Context, prefix string) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
-		rest := ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit}
+		rest := ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit, isBulk: true}
 		var held []Item
 		room := heldKeyBytes
 		for item, err := range c.List(ctx, rest) {

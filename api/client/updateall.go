@@ -20,7 +20,7 @@ type UpdateAllOptions struct {
 
 	// ProgressKey names the change, and stores how far it is. It must lie outside Prefix. Give each change a key of its own.
 	ProgressKey string
-	// Change may describe what the function does. UpdateAll cannot compare functions, so it takes a call for the same change if it has the
+	// Change may describe what the function does. UpdateAll cannot compare functions, so two calls are the same change if they have the
 	// same Prefix, Where and Change.
 	Change string
 
@@ -53,7 +53,7 @@ const opUpdateAll = "update all"
 //
 // Each transaction changes up to 100 records, if they are unchanged, and advances ProgressKey. So no other write is lost, and neither a
 // crash nor a second caller changes a record twice. The same call continues an interrupted change, and does nothing after a complete one.
-// It misses records that are written behind its position, so update the programs that write them first. It leaves out protected keys.
+// It misses writes to keys that it has already passed, so update the programs that write them first. It leaves out protected keys.
 //
 // While the nodes have other clients, UpdateAll rests four times as long as it commits. Requests of fn count as those of another client.
 //

@@ -55,7 +55,7 @@ func isObject(value []byte) bool {
 type noObjectError struct{ misfits *MisfitsError }
 
 func (noObjectError) Error() string {
-	return "the value is no JSON object: correct or delete it, or set on_misfits to report to leave such values unchanged"
+	return "the value is no JSON object: correct or delete it, or set OnMisfits to api.MisfitsReport to leave such values unchanged"
 }
 
 func (e noObjectError) Unwrap() error { return e.misfits }

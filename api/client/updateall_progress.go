@@ -44,13 +44,13 @@ func (p commitPlace) compare(q commitPlace) int {
 	return cmp.Or(cmp.Compare(p.partition, q.partition), cmp.Compare(p.key, q.key))
 }
 
-// covers reports whether a key behind After is done.
+// covers reports whether a key is done although it is greater than After.
 func (p *updateProgress) covers(space keySpace, place commitPlace) bool {
 	return place.key <= string(p.Until) && place.compare(placeOf(space, string(p.Last))) <= 0
 }
 
-// within returns the progress after the next part of a page's sorted changes.
-func (p *updateProgress) within(page *listedPage, part []recordChange) updateProgress {
+// afterPart returns the progress after the next part of a page's sorted changes.
+func (p *updateProgress) afterPart(page *listedPage, part []recordChange) updateProgress {
 	next := *p
 	next.Until = []byte(page.items[len(page.items)-1].Key)
 	next.Last = []byte(part[len(part)-1].place.key)
@@ -58,8 +58,8 @@ func (p *updateProgress) within(page *listedPage, part []recordChange) updatePro
 	return next
 }
 
-// behind returns the progress after the last changes of a page.
-func (p *updateProgress) behind(page *listedPage, changes int) updateProgress {
+// afterPage returns the progress after the last changes of a page.
+func (p *updateProgress) afterPage(page *listedPage, changes int) updateProgress {
 	next := *p
 	if len(page.items) > 0 {
 		next.After = []byte(page.items[len(page.items)-1].Key)
@@ -80,11 +80,11 @@ func (p *updateProgress) encode() []byte {
 }
 
 // start returns the bound of the keys that are left.
-func (p *updateProgress) start(space keySpace) string {
+func (p *updateProgress) start() string {
 	if len(p.After) == 0 {
 		return ""
 	}
-	return space.after(string(p.After))
+	return string(p.After) + "\x00"
 }
 
 // identify checks the options, and returns the hash by which a progress key knows its change. Error: ErrInvalid.
@@ -109,8 +109,8 @@ func (u *updater) load(ctx context.Context) error {
 		return nil
 	case errors.Is(err, ErrNotFound):
 		const text = "%w: the progress key was deleted while the change ran. Repeating the change would begin again, " +
-			"so first filter out the records up to %s"
-		return u.failed(key, fmt.Errorf(text, ErrInvalid, shorten(string(u.at.After))))
+			"so give it a filter that selects only unchanged records"
+		return u.failed(key, fmt.Errorf(text, ErrInvalid))
 	case err != nil || bytes.Equal(item.Value, u.stored) && u.stored != nil:
 		return err
 	}
@@ -131,11 +131,12 @@ func (u *updater) newReporter(ctx context.Context) (report func()) {
 	if u.opts.Progress == nil || u.at.Complete {
 		return func() {}
 	}
-	rest := TotalsOptions{Prefix: u.opts.Prefix, Start: u.at.start(u.c.space), Where: u.opts.Where, OnMisfits: api.MisfitsReport, Timeout: api.MaxTimeout}
+	rest := TotalsOptions{Prefix: u.opts.Prefix, Start: u.at.start(), Where: u.opts.Where, OnMisfits: api.MisfitsReport, Timeout: api.MaxTimeout}
 	totals, countErr := u.c.totals(ctx, opUpdateAll, &rest)
 	began := time.Now()
 	return func() {
-		status, passed := u.status(), u.at.Passed-u.first.Passed
+		status := u.status()
+		passed := u.at.Passed - u.first.Passed
 		switch {
 		case u.at.Complete:
 		case countErr != nil || passed <= 0:

@@ -163,7 +163,7 @@ func TestUpdateAllStopsIfItsProgressIsDeleted(t *testing.T) {
 		_, c := nodeWithRecords(t, 150)
 		opts := raiseOptions
 		opts.Progress = func(client.UpdateAllStatus) { _ = c.Delete(t.Context(), opts.ProgressKey) }
-		if _, err := c.UpdateAll(t.Context(), opts, raise); !errors.Is(err, client.ErrInvalid) || !strings.Contains(err.Error(), `"r/0099"`) {
+		if _, err := c.UpdateAll(t.Context(), opts, raise); !errors.Is(err, client.ErrInvalid) || !strings.Contains(err.Error(), "was deleted") {
 			t.Error(err)
 		}
 		if got := totalsText(t, c, client.TotalsOptions{Prefix: "r/", GroupBy: []string{"/n:number"}}); got != "[{[0] 50 []} {[1] 100 []}]" {
@@ -262,7 +262,7 @@ func TestResultsOfTheFunctionOfUpdateAll(t *testing.T) {
 	}
 }
 
-func TestUpdateAllContinuesBehindTheLongestKey(t *testing.T) {
+func TestUpdateAllContinuesAfterTheLongestKey(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		_, c := nodeWithRecords(t, 99)
 		mustPut(t, c, "r/"+strings.Repeat("k", api.MaxKeyBytes-2), `{}`)
@@ -286,6 +286,31 @@ func TestUpdateAllSplitsLargePatches(t *testing.T) {
 		}
 		wantRaised(t, c, 10, 1)
 	})
+}
+
+func TestReadsOfBulkWorkRestBesideOtherClients(t *testing.T) {
+	for name, job := range map[string]func(*testing.T, *client.Client) error{
+		"dry run": func(t *testing.T, c *client.Client) error {
+			return errorOf(c.UpdateAll(t.Context(), client.UpdateAllOptions{Prefix: "r/", ProgressKey: "u", DryRun: true}, raise))
+		},
+		"delete": func(t *testing.T, c *client.Client) error { return errorOf(c.DeletePrefix(t.Context(), "r/")) },
+	} {
+		testnet.Run(t, name, func(t *testing.T) {
+			node, c := nodeWithRecords(t, 2500)
+			var starts []time.Time
+			node.Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+				if r.URL.Path == api.PathKV {
+					node.Answer(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "http://localhost/v1/kv/other", nil))
+					starts = append(starts, time.Now())
+					time.Sleep(200 * time.Millisecond)
+				}
+				return false
+			})
+			if err := job(t, c); err != nil || starts[2].Sub(starts[0]).Round(time.Second/10) != 2*time.Second {
+				t.Errorf("%v, with pages at %v", err, starts)
+			}
+		})
+	}
 }
 
 // In virtual time each commit takes 200 ms. So beside another client one begins every second, and otherwise none waits.
@@ -323,7 +348,7 @@ func TestBulkWorkRestsOnlyBesideOtherClients(t *testing.T) {
 					t.Fatal(len(starts), err)
 				}
 				for i := 9; i < len(starts); i++ { // the first eight may leave before any response
-					if gap := starts[i].Sub(starts[i-1]).Round(commit/10); shared && gap != 5*commit || !shared && gap > commit {
+					if gap := starts[i].Sub(starts[i-1]).Round(commit / 10); shared && gap != 5*commit || !shared && gap > commit {
 						t.Fatalf("commit %d began %v after the last one", i, gap)
 					}
 				}

@@ -23,14 +23,15 @@ type updater struct {
 	first  updateProgress // at the start of the call
 	at     updateProgress // as far as this call knows
 	stored []byte         // the value of the progress key when this call last saw it; nil if it was absent
-	// cursor continues the listing, "" if that must begin behind at.After. It may lie further on, because a filtered page can be empty.
+	// cursor continues the listing, "" if that must begin after at.After. It may lie further on, because a filtered page can be empty.
 	cursor  string
 	misfits api.Misfits // before the cursor
 
 	size      int           // of the next page
 	contended string        // the record to reserve in the next step, because it was alone in a transaction that lost; "" for none
 	prepared  time.Duration // how long the last step took before it committed, without its waits
-	committed time.Duration // how long the last commit of this step took
+	// busy is how long the longest request of this step took. That is the commit, except in a dry run or with a filter that selects little.
+	busy time.Duration
 }
 
 func (u *updater) status() UpdateAllStatus {
@@ -45,7 +46,7 @@ type setback struct {
 
 // asSetback returns a setback for an error of a request that may succeed later, and otherwise err.
 func asSetback(err error) error {
-	if isTransient(err) || errors.Is(err, ErrUnknownOutcome) {
+	if isOutage(err) {
 		return setback{err, true}
 	}
 	return err
@@ -86,8 +87,8 @@ func (u *updater) failed(key string, err error) error {
 // all, or another runner has gone on.
 func (u *updater) step(ctx context.Context, afterSetback bool) error {
 	done := u.rest.await(ctx)
-	u.committed = 0
-	defer func() { done(u.committed) }()
+	u.busy = 0
+	defer func() { done(u.busy) }()
 	if afterSetback {
 		if err := u.load(ctx); err != nil || u.at.Complete {
 			return asSetback(err)
@@ -99,6 +100,7 @@ func (u *updater) step(ctx context.Context, afterSetback bool) error {
 	}
 	began := time.Now()
 	page, err := u.read(ctx)
+	u.busy = time.Since(began)
 	if err != nil {
 		return asSetback(err)
 	}
@@ -125,14 +127,14 @@ func (u *updater) read(ctx context.Context) (listedPage, error) {
 	if u.c.hasOtherClients() || len(u.at.Until) > 0 {
 		u.size = min(u.size, maxUpdated)
 	}
-	list := ListOptions{Prefix: u.opts.Prefix, Start: u.at.start(u.c.space), PageSize: u.size, Where: u.opts.Where}
+	list := ListOptions{Prefix: u.opts.Prefix, Start: u.at.start(), PageSize: u.size, Where: u.opts.Where, isBulk: true}
 	if len(list.Where) > 0 {
 		list.OnMisfits = cmp.Or(u.opts.OnMisfits, api.MisfitsFail)
 	}
 	return u.c.listPage(ctx, &list, 0, u.cursor)
 }
 
-// write commits the changes of a page, and goes behind it. If the page needs several transactions, it stops early for other clients.
+// write commits the changes of a page, and goes on to the next. If the page needs several transactions, it stops early for other clients.
 //
 // Of 64 partitions, 100 neighboring keys lie in about 50, and 100 of 1,000 that are sorted by partition in about 7. That saves the nodes
 // two fifths of their work.
@@ -142,16 +144,16 @@ func (u *updater) write(ctx context.Context, page *listedPage, changes []recordC
 	}
 	for ; len(changes) > maxUpdated; changes = changes[maxUpdated:] {
 		part := changes[:maxUpdated]
-		if err := u.commit(ctx, part, u.at.within(page, part), held); err != nil {
-			return u.explain(err, part, len(page.items))
+		if err := u.commit(ctx, part, u.at.afterPart(page, part), held); err != nil {
+			return u.handleFailure(err, part, len(page.items))
 		}
 		if u.c.hasOtherClients() {
 			return nil
 		}
 	}
-	if next := u.at.behind(page, len(changes)); len(page.items) > 0 || next.Complete {
+	if next := u.at.afterPage(page, len(changes)); len(page.items) > 0 || next.Complete {
 		if err := u.commit(ctx, changes, next, held); err != nil {
-			return u.explain(err, changes, len(page.items))
+			return u.handleFailure(err, changes, len(page.items))
 		}
 	}
 	u.cursor = page.next
@@ -179,7 +181,7 @@ func (u *updater) commit(ctx context.Context, changes []recordChange, next updat
 	t.PutAs(u.opts.ProgressKey, api.TypeJSON, value)
 	began := time.Now()
 	_, err := u.c.do(ctx, u.c.space.txn(t).call(ctx, opUpdateAll).asBulk())
-	u.committed = time.Since(began)
+	u.busy = max(u.busy, time.Since(began))
 	if err == nil {
 		u.at = next
 		u.stored = value
@@ -187,8 +189,8 @@ func (u *updater) commit(ctx context.Context, changes []recordChange, next updat
 	return err
 }
 
-// explain returns the error for changes that were not committed, and prepares the next step. read is the length of their page.
-func (u *updater) explain(err error, changes []recordChange, read int) error {
+// handleFailure returns the error for changes that were not committed, and prepares the next step. read is the length of their page.
+func (u *updater) handleFailure(err error, changes []recordChange, read int) error {
 	refused, _ := errors.AsType[*api.TxnFailedError](err)
 	if refused != nil && len(refused.Failed) > 0 && refused.Failed[0].In != api.SectionIf {
 		return u.failed(string(refused.Failed[0].Key), refused)

@@ -244,6 +244,7 @@ Data = Union[str, bytes]
 Document = Mapping[str, Any]  # a JSON object
 Seconds = Union[int, float, timedelta]
 T = TypeVar("T")
+_LONGEST_TTL = 87600 * 3600  # seconds
 
 
 class _Omitted(enum.Enum):
@@ -388,7 +389,7 @@ def _seconds(duration: Seconds) -> float:
         raise InvalidRequestError(f"duration {duration!r:.80}: pass seconds as a number, such as 30, or a timedelta") from None
 
 
-def _ttl(ttl: Seconds, least: float = 0.001, most: float = 87600 * 3600) -> str:
+def _ttl(ttl: Seconds, least: float = 0.001, most: float = _LONGEST_TTL) -> str:
     """A ttl as nodes take it."""
     seconds = _seconds(ttl)
     if not 0 < seconds <= most or round(seconds, 3) < least:
@@ -1288,7 +1289,7 @@ class _Node:
         self.heard = 0.0  # when it last answered
         self.retry_at = 0.0  # until then, others are asked first
         self.bulk_at = -math.inf  # It was last chosen for bulk work then.
-        self.shared_at = -math.inf  # This is the time of its last response to bulk work, if that has reported other clients.
+        self.other_clients_at = -math.inf  # This is the time of its last response to bulk work, if that has reported other clients.
 
     def unspecified(self) -> bool:
         """Whether the address says only that the node listens everywhere."""
@@ -4160,7 +4161,7 @@ class _EntryPages:
 
 _REST_FACTOR = 4  # Bulk work rests so many times as long as its last commit took.
 _LONGEST_REST = 5.0  # This limits the rest after a commit that was slow for another reason, such as an election.
-_SHARED_FOR = 2 * _LONGEST_REST  # A node's report of other clients counts for so long, unless the node responds again.
+_OTHER_CLIENTS_FOR = 2 * _LONGEST_REST  # A node's report of other clients counts for so long, unless the node responds again.
 
 _is_bulk: contextvars.ContextVar[bool] = contextvars.ContextVar("ringkv bulk", default=False)
 
@@ -4177,15 +4178,14 @@ def _as_bulk() -> Iterator[None]:
 
 
 class _Rester:
-    """Paces one piece of bulk work. While a node has other clients, the work rests after each commit. All threads may use it."""
+    """Paces one piece of bulk work. While a node has other clients, the work rests after each commit."""
 
     def __init__(self, cluster: _Cluster) -> None:
         self._cluster = cluster
         self._rested = 0.0  # The rest for the last commit ends then.
-        self._turn = threading.Lock()
 
     def has_other_clients(self) -> bool:
-        return any(time.monotonic() - node.shared_at < _SHARED_FOR for node in self._cluster.nodes)
+        return any(time.monotonic() - node.other_clients_at < _OTHER_CLIENTS_FOR for node in self._cluster.nodes)
 
     def seconds(self) -> float:
         """Returns how long the work must rest before it prepares its next commit."""
@@ -4199,24 +4199,14 @@ class _Rester:
             time.sleep(self.seconds())
 
     @contextlib.contextmanager
-    def committing(self) -> Iterator[None]:
-        """Measures a commit, even one that fails."""
+    def working(self) -> Iterator[None]:
+        """Measures a commit or a read, even one that fails. The longest of them decides the next rest."""
         began = time.monotonic()
         try:
             yield
         finally:
             now = time.monotonic()
-            self._rested = now + min(_REST_FACTOR * (now - began), _LONGEST_REST)
-
-    @contextlib.contextmanager
-    def turn(self) -> Iterator[None]:
-        """Rests, and then runs a block that commits. While a node has other clients, only one thread at a time does so."""
-        with contextlib.ExitStack() as stack:
-            if self.has_other_clients():
-                stack.enter_context(self._turn)
-            self.rest()
-            with self.committing():
-                yield
+            self._rested = max(self._rested, now + min(_REST_FACTOR * (now - began), _LONGEST_REST))
 
 
 # ------------------------------------------------------------------------------------------------------------------------------ _misfits.py
@@ -4553,12 +4543,23 @@ def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds
     if not _bytes(prefix, "prefix"):
         raise InvalidRequestError("delete_prefix: the prefix is empty")
     op = _quoted("delete_prefix", prefix)
-    if protected := next(filter(_is_protected, client.list(prefix, keys_only=True, timeout=timeout)), None):
+    rester = _Rester(client._cluster)
+
+    def pages() -> Iterator[List[Item]]:
+        listing = client.list(prefix, keys_only=True, timeout=timeout)
+        while True:
+            rester.rest()
+            with rester.working():
+                page = list(itertools.islice(listing, 1000))
+            if not page:
+                return
+            yield page
+
+    if protected := next(filter(_is_protected, itertools.chain.from_iterable(pages())), None):
         raise ProtectedError(
             f'{op}: {protected.key!r:.80} belongs to a journal or a consumer group: first use delete_journal, or "ringkv group delete"'
         )
-    listing, gone = client.list(prefix, keys_only=True, timeout=timeout), 0
-    rester = _Rester(client._cluster)
+    gone = 0
     items: Sequence[Item]
 
     def delete(kv: _BatchClient, i: int, left: float) -> bool:
@@ -4569,9 +4570,9 @@ def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds
         except ConditionFailedError as e:
             return e.version == 0
 
-    while items := list(itertools.islice(listing, 1000)):
+    for items in pages():
         ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
-        with rester.turn():
+        with rester.working():
             gone += sum(_all(_many(client, op, ops, lambda _, result: True, delete, timeout)))
     return gone
 
@@ -6941,7 +6942,6 @@ _SHORTEST_CLAIM_PAGE = 32
 _CLAIMS_OF_PAGE = 10  # Others claim from the same page, so it soon becomes stale. It serves for at most so many claims.
 _CLAIM_PAGE_LIFE = 0.25  # It also serves for at most so many seconds.
 _CLAIM_REST = 0.25  # A dispatcher that has found too little work rests for so many seconds on average.
-_LONGEST_LEASE = 87600 * 3600
 
 
 class _ClaimClient(_IndexClient, Protocol):
@@ -6954,8 +6954,8 @@ class _Dispatcher:
     def __init__(self, client: _ClaimClient, index: str, equal: Sequence[Operand], lease: Seconds) -> None:
         self._op = _quoted("claim", index)
         _require_list(equal, "equal", '["ready"], with values for the fields before the time')
-        if not 0.001 <= _seconds(lease) <= _LONGEST_LEASE:
-            raise InvalidRequestError(f"{self._op}: lease is {_seconds(lease):g}: pass 0.001 to {_LONGEST_LEASE:,} seconds")
+        if not 0.001 <= _seconds(lease) <= _LONGEST_TTL:
+            raise InvalidRequestError(f"{self._op}: lease is {_seconds(lease):g}: pass 0.001 to {_LONGEST_TTL:,} seconds")
         # An idempotency key would store a copy of each claimed record for a day. If a response is lost, the lease expires instead.
         self._client = copy.copy(client)
         self._client._exactly_once = False
@@ -7612,7 +7612,7 @@ class _Sender:
                         continue
                     node.answered()
                     if bulk:
-                        node.shared_at = time.monotonic() if answer.headers.get("Ringkv-Other-Clients") == "true" else -math.inf
+                        node.other_clients_at = time.monotonic() if answer.headers.get("Ringkv-Other-Clients") == "true" else -math.inf
                     self._cluster.met, answer.node, answer.token = True, node.address, token
                     if self._credentials.replaced(token, answer.status) and call.may_use(self._credentials.token):
                         if request.wait:
@@ -7686,6 +7686,7 @@ def _exact_text(value: Any, what: str) -> str:
 # The value of the progress key of update_all. The Go SDK and later releases read it, so its format never changes.
 
 
+_LONGEST_KEY = 1024
 _CommitPlace = Tuple[int, bytes]  # A key's partition in the finest ring, and the key without the client's prefix.
 
 
@@ -7715,19 +7716,22 @@ class _UpdateProgress(NamedTuple):
     changed: int = 0
     complete: bool = False
 
-    def start(self) -> bytes:
+    def start(self, own: bytes) -> bytes:
         """Returns the bound of the keys that are left."""
+        stem = self.after.rstrip(b"\xff")
+        if stem and len(own + self.after) == _LONGEST_KEY:  # A bound is no longer than a key.
+            return stem[:-1] + bytes([stem[-1] + 1])
         return self.after and self.after + b"\0"
 
     def covers(self, own: bytes, key: bytes) -> bool:
-        """Reports whether a key behind after is done."""
+        """Reports whether a key is done although it is greater than after."""
         return key <= self.until and _commit_place(own, key) <= _commit_place(own, self.last)
 
-    def within(self, until: bytes, last: bytes, changed: int) -> _UpdateProgress:
+    def after_part(self, until: bytes, last: bytes, changed: int) -> _UpdateProgress:
         """Returns the progress after the next part of a page's sorted changes."""
         return self._replace(until=until, last=last, changed=self.changed + changed)
 
-    def behind(self, after: bytes, passed: int, changed: int, complete: bool) -> _UpdateProgress:
+    def after_page(self, after: bytes, passed: int, changed: int, complete: bool) -> _UpdateProgress:
         """Returns the progress after the last changes of a page. An empty page has an empty after."""
         moved = self._replace(after=after or self.after, passed=self.passed + passed, changed=self.changed + changed, complete=complete)
         return moved._replace(until=b"", last=b"") if complete or moved.after >= self.until else moved
@@ -7847,7 +7851,7 @@ class _Updater:
         self._began = self._served = time.monotonic()
 
     def _count_records(self) -> None:
-        members = _json_texts(_bounds(self._client._prefix, self._prefix, self._at.start(), ""))
+        members = _json_texts(_bounds(self._client._prefix, self._prefix, self._at.start(self._client._prefix), ""))
         members.update(_filter_members(self._where, "report"))
         with contextlib.suppress(Error):  # The change can do without an estimate.
             self._count = int(_request_total(self._client, self._op, members, _TOTAL)["groups"][0]["count"])
@@ -7859,7 +7863,7 @@ class _Updater:
             return
         subject = f"{self._op}: {_quoted('the progress key', self._key)}"
         if not item:
-            remedy = _quoted("first filter out the records up to", self._at.after)
+            remedy = "give it a filter that selects only unchanged records"
             raise InvalidRequestError(f"{subject} was deleted while the change ran. Repeating the change would begin again, so {remedy}")
         found = _decode_progress(item.value)
         if not found or found.change != self._at.change:
@@ -7915,9 +7919,11 @@ class _Updater:
             self._size = min(self._size, _MOST_UPDATED)
         self._read_at = time.monotonic()
         on_misfits = self._on_misfits if self._where else None
-        listing = _Listing(self._client, self._prefix, self._at.start(), "", None, False, False, False, "", self._where, on_misfits)
+        start = self._at.start(self._client._prefix)
+        listing = _Listing(self._client, self._prefix, start, "", None, False, False, False, "", self._where, on_misfits)
         listing.continue_at(self._cursor)
-        self._page = listing.next_page(timeout, self._size)
+        with self._rester.working():
+            self._page = listing.next_page(timeout, self._size)
         self._listing = listing
 
     def _is_pending(self, item: Item) -> bool:
@@ -7968,11 +7974,11 @@ class _Updater:
             changes.sort(key=lambda change: _commit_place(self._client._prefix, change.key))
         while len(changes) > _MOST_UPDATED:
             part, changes = changes[:_MOST_UPDATED], changes[_MOST_UPDATED:]
-            if not self._commit(part, self._at.within(end, part[-1].key, len(part)), timeout):
+            if not self._commit(part, self._at.after_part(end, part[-1].key, len(part)), timeout):
                 return False
             if self._rester.has_other_clients():
                 return True
-        progress = self._at.behind(end, len(self._page), len(changes), listing.ended)
+        progress = self._at.after_page(end, len(self._page), len(changes), listing.ended)
         if (self._page or listing.ended) and not self._commit(changes, progress, timeout):
             return False
         self._cursor = listing.cursor
@@ -7988,7 +7994,7 @@ class _Updater:
         value = progress.encode()
         request = self._transaction(changes, value)
         try:
-            with self._rester.committing():
+            with self._rester.working():
                 self._client._send(request, timeout)
         except (ConditionFailedError, ConflictError, InvalidRequestError) as e:
             self._shorten_page(e, changes)
@@ -8054,7 +8060,7 @@ class _UpdateCalls:
         progress_key names the change, and stores how far it is. It must lie outside the prefix. Each transaction changes up to 100 records,
         if they are unchanged, and advances that key. So no other write is lost, and neither a crash nor a second caller changes a record
         twice. The same call continues an interrupted change, and does nothing after a complete one. It misses records that are written
-        behind its position, so update the programs that write them first. It leaves out protected keys.
+        at keys that it has already passed, so update the programs that write them first. It leaves out protected keys.
 
         change may describe what fn does. A progress key refuses a call with another prefix, where or change. Without where, the Go SDK can
         continue a change that Python has begun, and the other way round.

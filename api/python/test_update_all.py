@@ -61,6 +61,16 @@ class Records:
         self.assertEqual([item.json().get("runs") for item in self.kv.list("r/")], [1] * count)
 
 
+class TestLongestKey(Records, unittest.TestCase):
+    def test_continues_after_it(self):
+        self.fill(99)
+        self.kv.put_many({"r/".ljust(1024 - len(self.id() + "/"), "k"): "{}", "r/z": "text"})
+        self.assertRaises(ringkv.MisfitsError, self.update)
+        self.kv.put("r/z", "{}")
+        self.update()
+        self.assert_changed_once(101)
+
+
 class TestFormat(unittest.TestCase):
     """The Go SDK has computed these values."""
 
@@ -251,7 +261,7 @@ class TestRests(Records, unittest.TestCase):
                 def noticed():
                     service.get("k")
                     job.update_all("r/", bump, progress_key="progress", dry_run=True)
-                    return job._cluster.known[address].shared_at > 0
+                    return job._cluster.known[address].other_clients_at > 0
 
                 eventually(f"the job has noticed the client of {address}", noticed)
 

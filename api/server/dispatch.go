@@ -138,7 +138,7 @@ func (s *Server) wrap(m *routeMetrics, handle echo.HandlerFunc) echo.HandlerFunc
 		traced := s.trace(c, m)
 		defer s.finish(c, m, traced, started)
 		if traced != nil && m != s.metrics.unrouted {
-			s.foreground.receive(c.Response(), c.Request(), m.route, started)
+			s.otherClients.receive(c.Response(), c.Request(), m.route, started)
 		}
 		if traced != nil && traced.Sender.Limit > 0 { // each check tells admission the token's limit, for which the request may wait long
 			defer s.access.whileValid(s.access.credential(c.Request()), func() {})()

@@ -197,7 +197,7 @@ func (c *redisClient) Finished(r session.Report, n int) {
 	c.metrics.observe(&r, status, n, c.request.Sender.Limit > 0)
 	c.trace(&r, status, n)
 	if r.UsedKeys {
-		c.server.foreground.note(time.Now())
+		c.server.otherClients.note(time.Now())
 	}
 	if r.Err != nil && !c.LacksCredential() {
 		c.metrics.unsupported.add(c.server.cfg.Logger, c.addr, r.Err)

@@ -53,7 +53,7 @@ If the key and the value have other names in a CSV or JSON file, give these with
 With --key-field, the file consists of documents. Each JSON object, or each row
 of a table, is stored whole as JSON under the key in that field. Give a name, or
 a JSON Pointer such as '/_id/$oid'. The cells of a row become strings, and empty
-cells are left out. A document whose key an earlier one has cannot be imported.
+cells are left out. Two documents must not have the same key.
 
 Values are stored as they are written: 01067 and 0,5 stay text.
 
@@ -162,7 +162,8 @@ func (f *importFlags) check(cmd *cobra.Command) error {
 func (f *importFlags) reader(file io.Reader) *importfile.Reader {
 	r := importfile.New(file, f.encoding)
 	r.KeyColumn, r.ValueColumn, r.Consul = f.keyColumn, f.valueColumn, f.format != ""
-	r.KeyField, r.AsData = f.keyField, f.asData
+	r.KeyField = f.keyField
+	r.AsData = f.asData
 	return r
 }
 

@@ -8,12 +8,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/internal/jsondoc"
 )
-
-// documentType is the content type of a document: an object or a row of a table that is stored whole.
-const documentType = "application/json"
 
 // wholeAdvice is the remedy for a file of documents that is read as keys and values.
 const wholeAdvice = "To store each object or row whole, name the field with its key by --key-field"
@@ -66,7 +64,7 @@ func (d *documents) item(document jsontext.Value) (client.Item, error) {
 		return client.Item{}, fmt.Errorf("a document must be a JSON object, but this is %.40q", []byte(document))
 	}
 	key, err := d.key(document)
-	return client.Item{Key: key, Value: document, ContentType: documentType}, err
+	return client.Item{Key: key, Value: document, ContentType: api.TypeJSON}, err
 }
 
 // key returns the content of the string in the key field, or the number as it is written.

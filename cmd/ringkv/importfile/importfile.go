@@ -59,9 +59,9 @@ type Reader struct {
 	KeyColumn, ValueColumn string
 	Consul                 bool
 	// KeyField says that the file consists of documents, and names the field with their keys: a JSON Pointer, or else the name of a
-	// member or a column. The fields above must then keep their defaults. A row whose key an earlier one has is an error.
+	// member or a column. The fields above must then keep their defaults. If two rows have the same key, the second is bad.
 	KeyField string
-	// AsData says that the file means what it says, even if it looks like the output of "ringkv list".
+	// AsData turns off the refusals of what looks like the output of "ringkv list", a row of sums, or the header of another table.
 	AsData bool
 
 	in       io.Reader
@@ -184,7 +184,7 @@ func Check(it *client.Item) error {
 		return fmt.Errorf("the value of %q is %d bytes long: at most %d are possible", it.Key, len(it.Value), api.DefaultMaxValueBytes)
 	case it.TTL < 0 || it.TTL > api.MaxTTL:
 		return fmt.Errorf("the TTL %v of %q is not from 1ms to 87600h", it.TTL, it.Key)
-	case it.ContentType != "" && it.ContentType != documentType && !isMediaType(it.ContentType):
+	case it.ContentType != "" && it.ContentType != api.TypeJSON && !isMediaType(it.ContentType):
 		return fmt.Errorf("the content type %.80q of %q is no media type, such as text/plain", it.ContentType, it.Key)
 	}
 	return nil

@@ -309,18 +309,34 @@ func (r *Reader) noteCells(t *table, line int, cells []string) {
 
 const quoteAdvice = "write a value that contains the separator in quotes"
 
-// fill sets the item of a row from its cells, except for the TTL.
-func (c *columns) fill(row *Row, cells []string) error {
-	if len(cells) <= max(c.key, c.value) {
+// miscounted returns the error for a record with too few or too many cells.
+func (c *columns) miscounted(cells []string) error {
+	if len(cells) < len(c.names) {
 		return fmt.Errorf("the row has only %d of %d cells", len(cells), len(c.names))
 	}
-	if len(cells) > len(c.names) && slices.ContainsFunc(cells[len(c.names):], isFilled) {
-		return fmt.Errorf("the row has %d cells, but the header %d: %s", len(cells), len(c.names), quoteAdvice)
-	}
-	for i := c.value + 1; i < min(len(cells), len(c.names)); i++ {
+	return fmt.Errorf("the row has %d cells, but the header %d: %s", len(cells), len(c.names), quoteAdvice)
+}
+
+// checkNamed refuses text in a column without a name, from some column on.
+func (c *columns) checkNamed(cells []string, from int) error {
+	for i := from; i < min(len(cells), len(c.names)); i++ {
 		if c.names[i] == "" && strings.TrimSpace(cells[i]) != "" {
 			return fmt.Errorf("%.20q is in column %d, which has no name: name the column, or %s", cells[i], i+1, quoteAdvice)
 		}
+	}
+	return nil
+}
+
+// fill sets the item of a row from its cells, except for the TTL.
+func (c *columns) fill(row *Row, cells []string) error {
+	if len(cells) <= max(c.key, c.value) {
+		return c.miscounted(cells)
+	}
+	if len(cells) > len(c.names) && slices.ContainsFunc(cells[len(c.names):], isFilled) {
+		return c.miscounted(cells)
+	}
+	if err := c.checkNamed(cells, c.value+1); err != nil {
+		return err
 	}
 	row.Item.Key, row.Item.Value = cells[c.key], []byte(cells[c.value])
 	if c.contentType >= 0 && c.contentType < len(cells) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 )
 
@@ -51,7 +52,7 @@ func (r *Reader) documentRow(t *table, row *Row, cells []string) (skip bool, err
 	if strings.TrimSpace(key) != key {
 		r.noteLine(row.Line, "the key begins or ends with a space, which is imported too")
 	}
-	row.Item = client.Item{Key: key, Value: t.document(cells), ContentType: documentType}
+	row.Item = client.Item{Key: key, Value: t.document(cells), ContentType: api.TypeJSON}
 	return false, nil
 }
 
@@ -73,16 +74,11 @@ func (c *columns) looksLikeHeader(cells []string) bool {
 // checkCells returns why a record cannot become a document. Even a surplus cell that is empty is refused: a separator without quotes may
 // have moved the cells before it into the wrong columns.
 func (c *columns) checkCells(cells []string) error {
-	if len(cells) > len(c.names) {
-		return fmt.Errorf("the row has %d cells, but the header %d: %s", len(cells), len(c.names), quoteAdvice)
+	if len(cells) > len(c.names) || slices.ContainsFunc(c.names[len(cells):], isFilled) {
+		return c.miscounted(cells)
 	}
-	if slices.ContainsFunc(c.names[len(cells):], isFilled) {
-		return fmt.Errorf("the row has only %d of %d cells", len(cells), len(c.names))
-	}
-	for i, cell := range cells {
-		if c.names[i] == "" && strings.TrimSpace(cell) != "" {
-			return fmt.Errorf("%.20q is in column %d, which has no name: name the column, or %s", cell, i+1, quoteAdvice)
-		}
+	if err := c.checkNamed(cells, 0); err != nil {
+		return err
 	}
 	if strings.TrimSpace(cells[c.key]) == "" {
 		return fmt.Errorf("the key column %q is empty", c.names[c.key])

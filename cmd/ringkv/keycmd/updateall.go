@@ -16,7 +16,7 @@ import (
 
 const updateAllLong = `Change the JSON objects with a prefix, while other programs use them. Each
 record is changed at most once, and no other write is lost. While the node has
-other clients, the command rests for four fifths of the time.
+other clients, the command rests four times as long as it writes.
 
 --patch is a JSON Merge Patch, in which null removes a field. --copy stores the
 value of the field FROM, as it was before the patch, in the field TO. It does
@@ -26,8 +26,8 @@ nothing to a record without FROM.
 Repeat the same command to continue it. Once it is complete, the command does
 nothing. Give each change a key of its own.
 
-The command goes in the order of the keys, and misses records that are written
-behind its position. So update your programs first, and count what remains with
+The command goes in the order of the keys, and misses writes to keys that it
+has already passed. So update your programs first, and count what remains with
 "ringkv totals".
 
 ` + filterHelp + `
@@ -84,7 +84,8 @@ func (a *app) updateAllCommand() *cobra.Command {
 		},
 	})
 	timeout := cmd.Flags().Lookup("timeout")
-	timeout.Usage, timeout.DefValue = "time limit; there is none unless this flag is given", "0s"
+	timeout.Usage = "time limit; there is none unless this flag is given"
+	timeout.DefValue = "0s"
 	cmd.Flags().Var(singleFlag(&u.opts.ProgressKey, "KEY"), "progress", "the key that stores how far this change is")
 	cmd.Flags().Var(&stepFlag{form: "JSON", set: u.edit.setPatch}, "patch", "merge this object into each record")
 	cmd.Flags().Var(&stepFlag{form: "FROM=TO", set: u.edit.addCopy}, "copy", "copy a field; repeatable")

@@ -59,12 +59,23 @@ def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds
     if not _bytes(prefix, "prefix"):
         raise InvalidRequestError("delete_prefix: the prefix is empty")
     op = _quoted("delete_prefix", prefix)
-    if protected := next(filter(_is_protected, client.list(prefix, keys_only=True, timeout=timeout)), None):
+    rester = _Rester(client._cluster)
+
+    def pages() -> Iterator[List[Item]]:
+        listing = client.list(prefix, keys_only=True, timeout=timeout)
+        while True:
+            rester.rest()
+            with rester.working():
+                page = list(itertools.islice(listing, 1000))
+            if not page:
+                return
+            yield page
+
+    if protected := next(filter(_is_protected, itertools.chain.from_iterable(pages())), None):
         raise ProtectedError(
             f'{op}: {protected.key!r:.80} belongs to a journal or a consumer group: first use delete_journal, or "ringkv group delete"'
         )
-    listing, gone = client.list(prefix, keys_only=True, timeout=timeout), 0
-    rester = _Rester(client._cluster)
+    gone = 0
     items: Sequence[Item]
 
     def delete(kv: _BatchClient, i: int, left: float) -> bool:
@@ -75,9 +86,9 @@ def _delete_prefix(client: _BatchClient, prefix: Data, timeout: Optional[Seconds
         except ConditionFailedError as e:
             return e.version == 0
 
-    while items := list(itertools.islice(listing, 1000)):
+    for items in pages():
         ops = [_Op("delete", _bytes(item.key, "key"), None, {"if_version": item.version}) for item in items]
-        with rester.turn():
+        with rester.working():
             gone += sum(_all(_many(client, op, ops, lambda _, result: True, delete, timeout)))
     return gone
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
-import threading
 import time
 from typing import Iterator
 
@@ -13,7 +12,7 @@ from ._deadlines import _interruption
 
 _REST_FACTOR = 4  # Bulk work rests so many times as long as its last commit took.
 _LONGEST_REST = 5.0  # This limits the rest after a commit that was slow for another reason, such as an election.
-_SHARED_FOR = 2 * _LONGEST_REST  # A node's report of other clients counts for so long, unless the node responds again.
+_OTHER_CLIENTS_FOR = 2 * _LONGEST_REST  # A node's report of other clients counts for so long, unless the node responds again.
 
 _is_bulk: contextvars.ContextVar[bool] = contextvars.ContextVar("ringkv bulk", default=False)
 
@@ -30,15 +29,14 @@ def _as_bulk() -> Iterator[None]:
 
 
 class _Rester:
-    """Paces one piece of bulk work. While a node has other clients, the work rests after each commit. All threads may use it."""
+    """Paces one piece of bulk work. While a node has other clients, the work rests after each commit."""
 
     def __init__(self, cluster: _Cluster) -> None:
         self._cluster = cluster
         self._rested = 0.0  # The rest for the last commit ends then.
-        self._turn = threading.Lock()
 
     def has_other_clients(self) -> bool:
-        return any(time.monotonic() - node.shared_at < _SHARED_FOR for node in self._cluster.nodes)
+        return any(time.monotonic() - node.other_clients_at < _OTHER_CLIENTS_FOR for node in self._cluster.nodes)
 
     def seconds(self) -> float:
         """Returns how long the work must rest before it prepares its next commit."""
@@ -52,21 +50,11 @@ class _Rester:
             time.sleep(self.seconds())
 
     @contextlib.contextmanager
-    def committing(self) -> Iterator[None]:
-        """Measures a commit, even one that fails."""
+    def working(self) -> Iterator[None]:
+        """Measures a commit or a read, even one that fails. The longest of them decides the next rest."""
         began = time.monotonic()
         try:
             yield
         finally:
             now = time.monotonic()
-            self._rested = now + min(_REST_FACTOR * (now - began), _LONGEST_REST)
-
-    @contextlib.contextmanager
-    def turn(self) -> Iterator[None]:
-        """Rests, and then runs a block that commits. While a node has other clients, only one thread at a time does so."""
-        with contextlib.ExitStack() as stack:
-            if self.has_other_clients():
-                stack.enter_context(self._turn)
-            self.rest()
-            with self.committing():
-                yield
+            self._rested = max(self._rested, now + min(_REST_FACTOR * (now - began), _LONGEST_REST))

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta, timezone
 from typing import Any, List, Optional, Protocol, Sequence
 
 from ._closings import _Closings
-from ._encoding import OMITTED, Seconds, _quoted, _seconds
+from ._encoding import _LONGEST_TTL, OMITTED, Seconds, _quoted, _seconds
 from ._errors import ConditionFailedError, ConflictError, InvalidRequestError, OutcomeUnknownError, UnavailableError
 from ._fields import Operand, _require_list
 from ._hook import _hooked
@@ -27,7 +27,6 @@ _SHORTEST_CLAIM_PAGE = 32
 _CLAIMS_OF_PAGE = 10  # Others claim from the same page, so it soon becomes stale. It serves for at most so many claims.
 _CLAIM_PAGE_LIFE = 0.25  # It also serves for at most so many seconds.
 _CLAIM_REST = 0.25  # A dispatcher that has found too little work rests for so many seconds on average.
-_LONGEST_LEASE = 87600 * 3600
 
 
 class _ClaimClient(_IndexClient, Protocol):
@@ -40,8 +39,8 @@ class _Dispatcher:
     def __init__(self, client: _ClaimClient, index: str, equal: Sequence[Operand], lease: Seconds) -> None:
         self._op = _quoted("claim", index)
         _require_list(equal, "equal", '["ready"], with values for the fields before the time')
-        if not 0.001 <= _seconds(lease) <= _LONGEST_LEASE:
-            raise InvalidRequestError(f"{self._op}: lease is {_seconds(lease):g}: pass 0.001 to {_LONGEST_LEASE:,} seconds")
+        if not 0.001 <= _seconds(lease) <= _LONGEST_TTL:
+            raise InvalidRequestError(f"{self._op}: lease is {_seconds(lease):g}: pass 0.001 to {_LONGEST_TTL:,} seconds")
         # An idempotency key would store a copy of each claimed record for a day. If a response is lost, the lease expires instead.
         self._client = copy.copy(client)
         self._client._exactly_once = False

@@ -124,7 +124,7 @@ class _Node:
         self.heard = 0.0  # when it last answered
         self.retry_at = 0.0  # until then, others are asked first
         self.bulk_at = -math.inf  # It was last chosen for bulk work then.
-        self.shared_at = -math.inf  # This is the time of its last response to bulk work, if that has reported other clients.
+        self.other_clients_at = -math.inf  # This is the time of its last response to bulk work, if that has reported other clients.
 
     def unspecified(self) -> bool:
         """Whether the address says only that the node listens everywhere."""

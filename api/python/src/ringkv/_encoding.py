@@ -17,6 +17,7 @@ Data = Union[str, bytes]
 Document = Mapping[str, Any]  # a JSON object
 Seconds = Union[int, float, timedelta]
 T = TypeVar("T")
+_LONGEST_TTL = 87600 * 3600  # seconds
 
 
 class _Omitted(enum.Enum):
@@ -161,7 +162,7 @@ def _seconds(duration: Seconds) -> float:
         raise InvalidRequestError(f"duration {duration!r:.80}: pass seconds as a number, such as 30, or a timedelta") from None
 
 
-def _ttl(ttl: Seconds, least: float = 0.001, most: float = 87600 * 3600) -> str:
+def _ttl(ttl: Seconds, least: float = 0.001, most: float = _LONGEST_TTL) -> str:
     """A ttl as nodes take it."""
     seconds = _seconds(ttl)
     if not 0 < seconds <= most or round(seconds, 3) < least:

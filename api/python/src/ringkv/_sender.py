@@ -149,7 +149,7 @@ class _Sender:
                         continue
                     node.answered()
                     if bulk:
-                        node.shared_at = time.monotonic() if answer.headers.get("Ringkv-Other-Clients") == "true" else -math.inf
+                        node.other_clients_at = time.monotonic() if answer.headers.get("Ringkv-Other-Clients") == "true" else -math.inf
                     self._cluster.met, answer.node, answer.token = True, node.address, token
                     if self._credentials.replaced(token, answer.status) and call.may_use(self._credentials.token):
                         if request.wait:

@@ -9,6 +9,7 @@ from typing import NamedTuple, Optional, Tuple
 
 from ._partitions import _ring_hash
 
+_LONGEST_KEY = 1024
 _CommitPlace = Tuple[int, bytes]  # A key's partition in the finest ring, and the key without the client's prefix.
 
 
@@ -38,19 +39,22 @@ class _UpdateProgress(NamedTuple):
     changed: int = 0
     complete: bool = False
 
-    def start(self) -> bytes:
+    def start(self, own: bytes) -> bytes:
         """Returns the bound of the keys that are left."""
+        stem = self.after.rstrip(b"\xff")
+        if stem and len(own + self.after) == _LONGEST_KEY:  # A bound is no longer than a key.
+            return stem[:-1] + bytes([stem[-1] + 1])
         return self.after and self.after + b"\0"
 
     def covers(self, own: bytes, key: bytes) -> bool:
-        """Reports whether a key behind after is done."""
+        """Reports whether a key is done although it is greater than after."""
         return key <= self.until and _commit_place(own, key) <= _commit_place(own, self.last)
 
-    def within(self, until: bytes, last: bytes, changed: int) -> _UpdateProgress:
+    def after_part(self, until: bytes, last: bytes, changed: int) -> _UpdateProgress:
         """Returns the progress after the next part of a page's sorted changes."""
         return self._replace(until=until, last=last, changed=self.changed + changed)
 
-    def behind(self, after: bytes, passed: int, changed: int, complete: bool) -> _UpdateProgress:
+    def after_page(self, after: bytes, passed: int, changed: int, complete: bool) -> _UpdateProgress:
         """Returns the progress after the last changes of a page. An empty page has an empty after."""
         moved = self._replace(after=after or self.after, passed=self.passed + passed, changed=self.changed + changed, complete=complete)
         return moved._replace(until=b"", last=b"") if complete or moved.after >= self.until else moved

@@ -119,7 +119,7 @@ class _Updater:
         self._began = self._served = time.monotonic()
 
     def _count_records(self) -> None:
-        members = _json_texts(_bounds(self._client._prefix, self._prefix, self._at.start(), ""))
+        members = _json_texts(_bounds(self._client._prefix, self._prefix, self._at.start(self._client._prefix), ""))
         members.update(_filter_members(self._where, "report"))
         with contextlib.suppress(Error):  # The change can do without an estimate.
             self._count = int(_request_total(self._client, self._op, members, _TOTAL)["groups"][0]["count"])
@@ -131,7 +131,7 @@ class _Updater:
             return
         subject = f"{self._op}: {_quoted('the progress key', self._key)}"
         if not item:
-            remedy = _quoted("first filter out the records up to", self._at.after)
+            remedy = "give it a filter that selects only unchanged records"
             raise InvalidRequestError(f"{subject} was deleted while the change ran. Repeating the change would begin again, so {remedy}")
         found = _decode_progress(item.value)
         if not found or found.change != self._at.change:
@@ -187,9 +187,11 @@ class _Updater:
             self._size = min(self._size, _MOST_UPDATED)
         self._read_at = time.monotonic()
         on_misfits = self._on_misfits if self._where else None
-        listing = _Listing(self._client, self._prefix, self._at.start(), "", None, False, False, False, "", self._where, on_misfits)
+        start = self._at.start(self._client._prefix)
+        listing = _Listing(self._client, self._prefix, start, "", None, False, False, False, "", self._where, on_misfits)
         listing.continue_at(self._cursor)
-        self._page = listing.next_page(timeout, self._size)
+        with self._rester.working():
+            self._page = listing.next_page(timeout, self._size)
         self._listing = listing
 
     def _is_pending(self, item: Item) -> bool:
@@ -240,11 +242,11 @@ class _Updater:
             changes.sort(key=lambda change: _commit_place(self._client._prefix, change.key))
         while len(changes) > _MOST_UPDATED:
             part, changes = changes[:_MOST_UPDATED], changes[_MOST_UPDATED:]
-            if not self._commit(part, self._at.within(end, part[-1].key, len(part)), timeout):
+            if not self._commit(part, self._at.after_part(end, part[-1].key, len(part)), timeout):
                 return False
             if self._rester.has_other_clients():
                 return True
-        progress = self._at.behind(end, len(self._page), len(changes), listing.ended)
+        progress = self._at.after_page(end, len(self._page), len(changes), listing.ended)
         if (self._page or listing.ended) and not self._commit(changes, progress, timeout):
             return False
         self._cursor = listing.cursor
@@ -260,7 +262,7 @@ class _Updater:
         value = progress.encode()
         request = self._transaction(changes, value)
         try:
-            with self._rester.committing():
+            with self._rester.working():
                 self._client._send(request, timeout)
         except (ConditionFailedError, ConflictError, InvalidRequestError) as e:
             self._shorten_page(e, changes)

@@ -10,39 +10,39 @@ import (
 )
 
 const (
-	// foregroundFor is how long after a request the node says that it has other clients.
-	foregroundFor = time.Second
-	// foregroundStep is how exact that time is. Requests within one step only read the time, so they do not contend for it.
-	foregroundStep = 10 * time.Millisecond
+	// otherClientsFor is how long after a request the node says that it has other clients.
+	otherClientsFor = time.Second
+	// otherClientsStep is how exact that time is. Requests within one step only read the time, so they do not contend for it.
+	otherClientsStep = 10 * time.Millisecond
 )
 
-// foreground tells bulk work whether the node has other clients. It is safe for concurrent use.
+// otherClients tells bulk work whether the node has other clients. It is safe for concurrent use.
 //
 // The client of the bulk work then rests, and the node delays nothing. A delay at the node would come between the client's read and its
 // conditional commit. Beside busy writers, that commit would nearly always fail.
-type foreground struct {
+type otherClients struct {
 	born  time.Time
 	until atomic.Int64 // the node has other clients until so long after born
 }
 
 // note records a request that is no bulk work.
-func (f *foreground) note(now time.Time) {
-	if until := int64(now.Sub(f.born) + foregroundFor); until-f.until.Load() > int64(foregroundStep) {
-		f.until.Store(until)
+func (o *otherClients) note(now time.Time) {
+	if until := int64(now.Sub(o.born) + otherClientsFor); until-o.until.Load() > int64(otherClientsStep) {
+		o.until.Store(until)
 	}
 }
 
 // receive records a request for keys. If that is bulk work, it adds api.HeaderOtherClients to the response instead.
 //
 // Listings and totals do not count as other clients, because bulk work lists and counts what it changes.
-func (f *foreground) receive(w http.ResponseWriter, r *http.Request, route string, now time.Time) {
+func (o *otherClients) receive(w http.ResponseWriter, r *http.Request, route string, now time.Time) {
 	switch {
 	case isBackground(r.Header):
-		if int64(now.Sub(f.born)) < f.until.Load() {
+		if int64(now.Sub(o.born)) < o.until.Load() {
 			w.Header().Set(api.HeaderOtherClients, "true")
 		}
 	case route != api.PathKV && route != api.PathList && route != api.PathTotals:
-		f.note(now)
+		o.note(now)
 	}
 }
 
