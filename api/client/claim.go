@@ -46,8 +46,8 @@ const (
 // callers. Claims are drawn at random from the oldest 32 to 1,000 due records, so there is no strict order. A waiting caller looks for
 // records about four times a second.
 //
-// Claim outlasts outages, and ends only with ctx or an error, which is the last element. Errors: *Error; ErrInvalid if the field after
-// Equal is no time; those of QueryPage and of Patch.
+// Once the client has reached a node, Claim outlasts outages. It ends only with an error, such as that of ctx, which is the last element.
+// Errors: *Error; ErrInvalid if the field after Equal is no time; those of QueryPage and of Patch.
 func (c *Client) Claim(ctx context.Context, index string, opts ClaimOptions) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		d := dispatcher{c: c, index: index, equal: opts.Equal, lease: cmp.Or(opts.Lease, defaultLease), size: minClaimPage}
@@ -85,7 +85,7 @@ func (d *dispatcher) next(ctx context.Context) (Item, error) {
 		switch {
 		case item.Version != 0:
 			return item, nil
-		case err != nil && ctx.Err() == nil && !isOutage(err):
+		case err != nil && ctx.Err() == nil && !d.waitsOut(err):
 			return Item{}, err
 		case err != nil || rests: // if a claim with an unknown outcome has succeeded, its lease expires
 			d.drawn = nil
@@ -93,6 +93,11 @@ func (d *dispatcher) next(ctx context.Context) (Item, error) {
 		}
 	}
 	return Item{}, &Error{Op: opClaim, Err: d.c.whyStopped(ctx)}
+}
+
+// waitsOut reports whether an error may pass. If no node has ever responded, the addresses may be wrong.
+func (d *dispatcher) waitsOut(err error) bool {
+	return (isOutage(err) || errors.Is(err, ErrDiskFull)) && slices.ContainsFunc(d.c.topo.Load().nodes, (*endpoint).hasResponded)
 }
 
 // try makes one attempt. If it claims nothing, rests says that there is too little work for all dispatchers.

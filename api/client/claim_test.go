@@ -119,6 +119,18 @@ func TestClaimOutlastsAnOutageAndEndsWithItsClient(t *testing.T) {
 	})
 }
 
+func TestClaimDoesNotWaitAtAWrongAddress(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		for _, err := range newClient(t, client.Config{Nodes: []string{deadAddr(t)}}).Claim(ctx, "due", openJobs) {
+			if !errors.Is(err, client.ErrNoNode) || ctx.Err() != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
+
 func TestClaimRefuses(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
 		_, c := nodeAndClient(t, client.Config{})

@@ -62,19 +62,19 @@ func (s keySpace) start(prefix, start string) string {
 	return s.bound(start)
 }
 
-// fitStart returns a full start that nodes accept. The key after k is k+"\x00", but that is too long for a bound if k has the greatest
+// fitBound returns a full bound that nodes accept. The key after k is k+"\x00", but that is too long for a bound if k has the greatest
 // length. No key lies between it and the next shorter or equally long one.
-func fitStart(start string) string {
-	key, isAfter := strings.CutSuffix(start, "\x00")
+func fitBound(bound string) string {
+	key, isAfter := strings.CutSuffix(bound, "\x00")
 	if !isAfter || len(key) != api.MaxKeyBytes {
-		return start
+		return bound
 	}
 	for i := len(key) - 1; i >= 0; i-- {
 		if key[i] != 0xff {
 			return key[:i] + string([]byte{key[i] + 1})
 		}
 	}
-	return start
+	return bound
 }
 
 // short returns the caller's name of a key or lock, "" if it lies outside.

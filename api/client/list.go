@@ -241,7 +241,7 @@ func (o *ListOptions) filteredRequest(limit int, cursor string) (request, error)
 	}
 	r := api.ListRequest{Limit: limit, Cursor: cursor, Where: where, OnMisfits: o.OnMisfits}
 	if cursor == "" {
-		r.Prefix, r.Start, r.End, r.Delimiter = o.Prefix, fitStart(o.Start), o.End, o.Delimiter
+		r.Prefix, r.Start, r.End, r.Delimiter = o.Prefix, fitBound(o.Start), fitBound(o.End), o.Delimiter
 		r.Reverse, r.KeysOnly = o.Reverse, o.KeysOnly
 	}
 	if o.Snapshot {
@@ -255,7 +255,7 @@ func (o *ListOptions) filteredRequest(limit int, cursor string) (request, error)
 func (o *ListOptions) query() url.Values {
 	query := url.Values{}
 	for name, value := range map[string]string{
-		api.QueryPrefix: o.Prefix, api.QueryStart: fitStart(o.Start), api.QueryEnd: o.End, api.QueryDelimiter: o.Delimiter,
+		api.QueryPrefix: o.Prefix, api.QueryStart: fitBound(o.Start), api.QueryEnd: fitBound(o.End), api.QueryDelimiter: o.Delimiter,
 	} {
 		if value != "" {
 			query.Set(name, value)

@@ -116,7 +116,7 @@ func (o *TotalsOptions) keyRange(space keySpace) (api.TotalsRequest, error) {
 	}
 	start, startErr := keyBound("Start", o.Start)
 	end, endErr := keyBound("End", o.End)
-	r := api.TotalsRequest{Prefix: space.full(o.Prefix), StartKey: fitStart(space.start(o.Prefix, start)), EndKey: space.bound(end)}
+	r := api.TotalsRequest{Prefix: space.full(o.Prefix), StartKey: fitBound(space.start(o.Prefix, start)), EndKey: space.bound(end)}
 	return r, cmp.Or(startErr, endErr)
 }
 

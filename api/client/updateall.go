@@ -15,7 +15,7 @@ type UpdateAllOptions struct {
 	Where  []Filter
 	// OnMisfits says what happens at a value that is no JSON object, and at a record that might match Where, but has a field that does not
 	// fit its type. By default UpdateAll stops before it with ErrMisfits. With api.MisfitsReport it leaves the record unchanged, and calls
-	// Config.OnMisfits at the end.
+	// Config.OnMisfits at the end, also for those of earlier calls.
 	OnMisfits api.OnMisfits
 
 	// ProgressKey names the change, and stores how far it is. It must lie outside Prefix. Give each change a key of its own.
@@ -32,8 +32,8 @@ type UpdateAllOptions struct {
 
 // UpdateAllStatus says how far a change is.
 type UpdateAllStatus struct {
-	Changed int // records, by all calls with this ProgressKey
-	Earlier int // the part of Changed from before this call
+	Changed int // records, since this call began
+	Earlier int // records that earlier calls with this ProgressKey have changed
 	// WasComplete says that the change was complete before this call, which has therefore done nothing.
 	WasComplete bool
 
@@ -53,12 +53,13 @@ const opUpdateAll = "update all"
 //
 // Each transaction changes up to 100 records, if they are unchanged, and advances ProgressKey. So no other write is lost, and neither a
 // crash nor a second caller changes a record twice. The same call continues an interrupted change, and does nothing after a complete one.
-// It misses writes to keys that it has already passed, so update the programs that write them first. It leaves out protected keys.
+// It misses writes to keys that it has already passed, so update the programs that write them first. It leaves out journals, and the
+// protected keys of consumer groups.
 //
 // While the nodes have other clients, UpdateAll rests four times as long as it commits. Requests of fn count as those of another client.
 //
 // An error of fn ends UpdateAll, and is returned as it is. Other errors: *Error; ErrInvalid if ProgressKey belongs to another change;
-// ErrMisfits; those of Patch, with the key of the record. An outage ends it only after a minute.
+// ErrMisfits; those of Patch, with the key of the record. Once it has read ProgressKey, an outage ends it only after a minute.
 func (c *Client) UpdateAll(ctx context.Context, opts UpdateAllOptions, fn func(Item) (patch any, _ error)) (_ UpdateAllStatus, err error) {
 	ctx, o := c.observe(ctx, opUpdateAll, opts.Prefix)
 	defer o.end(&err)
@@ -72,7 +73,9 @@ func (c *Client) UpdateAll(ctx context.Context, opts UpdateAllOptions, fn func(I
 	}
 	u.first = u.at
 	err = u.run(ctx)
-	c.reportMisfits(u.misfits)
+	if !u.first.Complete {
+		c.reportMisfits(u.at.Misfits)
+	}
 	return u.status(), err
 }
 

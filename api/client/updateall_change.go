@@ -21,12 +21,16 @@ type recordChange struct {
 // prepare passes the records of a page to the function. It adds the values that are no objects to the page's misfits, or fails for them.
 func (u *updater) prepare(ctx context.Context, page *listedPage) (changes []recordChange, _ error) {
 	for _, item := range page.items {
-		if keyformat.IsProtected(item.ContentType) {
+		isEntry, err := u.isEntry(ctx, item.Key)
+		if err != nil {
+			return nil, asSetback(err)
+		}
+		if isEntry || keyformat.IsProtected(item.ContentType) {
 			continue
 		}
 		if !isObject(item.Value) {
 			misfit := api.Misfits{Count: 1, Key: item.Key}
-			if u.opts.OnMisfits != api.MisfitsReport {
+			if u.failsAtMisfits() {
 				return nil, u.failed(item.Key, noObjectError{&MisfitsError{Misfits: misfit}})
 			}
 			page.misfits.Add(misfit)
@@ -45,6 +49,32 @@ func (u *updater) prepare(ctx context.Context, page *listedPage) (changes []reco
 		}
 	}
 	return changes, nil
+}
+
+// isEntry reports whether a key is the entry of a journal. Its readers would take a new version for another entry.
+func (u *updater) isEntry(ctx context.Context, key string) (bool, error) {
+	journal, number := keyformat.SplitEntry(key)
+	if number == 0 || journal == "" {
+		return false, nil
+	}
+	if journal != u.journal { // the id of a record may have 19 digits too
+		counter, err := u.get(ctx, journal)
+		if err != nil {
+			return false, err
+		}
+		u.journal = journal
+		u.isJournal = keyformat.IsCounter(counter.ContentType)
+	}
+	return u.isJournal, nil
+}
+
+// get is Client.getOrAbsent as bulk work.
+func (u *updater) get(ctx context.Context, key string) (Item, error) {
+	item, err := u.c.get(ctx, u.c.readCall(opUpdateAll, key, nil).asBulk())
+	if errors.Is(err, ErrNotFound) {
+		return Item{}, nil
+	}
+	return item, err
 }
 
 func isObject(value []byte) bool {
@@ -87,8 +117,8 @@ func (u *updater) replace(ctx context.Context, key string, whole Replacement) (a
 	if !isObject(whole) {
 		return api.TxnOp{}, u.failed(key, &api.InvalidError{Where: "the Replacement", Detail: "is no JSON object"})
 	}
-	now, err := u.c.get(ctx, u.c.readCall(opUpdateAll, key, nil).asBulk())
-	if err != nil && !errors.Is(err, ErrNotFound) {
+	now, err := u.get(ctx, key)
+	if err != nil {
 		return api.TxnOp{}, asSetback(err)
 	}
 	return api.TxnOp{Kind: api.OpPut, Key: []byte(key), Value: bytes.Clone(whole), ContentType: now.ContentType, KeepTTL: true}, nil

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
@@ -27,6 +26,8 @@ type updateProgress struct {
 	Passed   int    `json:"passed"` // records up to After, changed or not
 	Changed  int    `json:"changed"`
 	Complete bool   `json:"complete"`
+	// Misfits are those that were left unchanged, up to After or Until.
+	Misfits api.Misfits `json:"misfits,omitzero"`
 }
 
 // commitPlace orders keys by their partitions, in a cluster with any number of them.
@@ -52,25 +53,32 @@ func (p *updateProgress) covers(space keySpace, place commitPlace) bool {
 // afterPart returns the progress after the next part of a page's sorted changes.
 func (p *updateProgress) afterPart(page *listedPage, part []recordChange) updateProgress {
 	next := *p
+	if !p.isInPage() {
+		next.Misfits.Add(page.misfits)
+	}
 	next.Until = []byte(page.items[len(page.items)-1].Key)
 	next.Last = []byte(part[len(part)-1].place.key)
 	next.Changed += len(part)
 	return next
 }
 
-// afterPage returns the progress after the last changes of a page.
+// afterPage returns the progress after the last changes of a page. If that is in a long one, it ends at Until at the latest.
 func (p *updateProgress) afterPage(page *listedPage, changes int) updateProgress {
 	next := *p
+	next.Passed += len(page.items)
+	next.Changed += changes
 	if len(page.items) > 0 {
 		next.After = []byte(page.items[len(page.items)-1].Key)
 	}
-	next.Complete = page.next == ""
-	if next.Complete || bytes.Compare(next.After, next.Until) >= 0 {
+	switch {
+	case !p.isInPage():
+		next.Misfits.Add(page.misfits)
+		next.Complete = page.next == ""
+	case page.next == "" || bytes.Equal(next.After, p.Until):
+		next.After = p.Until
 		next.Until = nil
 		next.Last = nil
 	}
-	next.Passed += len(page.items)
-	next.Changed += changes
 	return next
 }
 
@@ -79,12 +87,15 @@ func (p *updateProgress) encode() []byte {
 	return text
 }
 
-// start returns the bound of the keys that are left.
-func (p *updateProgress) start() string {
-	if len(p.After) == 0 {
+// isInPage reports whether a long page is partly committed.
+func (p *updateProgress) isInPage() bool { return len(p.Until) > 0 }
+
+// boundAfter returns the bound that follows a key, and no bound for none.
+func boundAfter(key []byte) string {
+	if len(key) == 0 {
 		return ""
 	}
-	return string(p.After) + "\x00"
+	return string(key) + "\x00"
 }
 
 // identify checks the options, and returns the hash by which a progress key knows its change. Error: ErrInvalid.
@@ -103,16 +114,16 @@ func (o *UpdateAllOptions) identify(space keySpace) (string, error) {
 // load reads the progress key, and goes to its position if somebody has changed it.
 func (u *updater) load(ctx context.Context) error {
 	key := u.opts.ProgressKey
-	item, err := u.c.get(ctx, u.c.readCall(opUpdateAll, key, nil).asBulk())
+	item, err := u.get(ctx, key)
 	switch {
-	case errors.Is(err, ErrNotFound) && u.stored == nil:
-		return nil
-	case errors.Is(err, ErrNotFound):
+	case err != nil || item.Version == 0 && u.stored == nil:
+		return err
+	case item.Version == 0:
 		const text = "%w: the progress key was deleted while the change ran. Repeating the change would begin again, " +
 			"so give it a filter that selects only unchanged records"
 		return u.failed(key, fmt.Errorf(text, ErrInvalid))
-	case err != nil || bytes.Equal(item.Value, u.stored) && u.stored != nil:
-		return err
+	case bytes.Equal(item.Value, u.stored) && u.stored != nil:
+		return nil
 	}
 	var found updateProgress
 	if json.Unmarshal(item.Value, &found) != nil || found.Change != u.at.Change {
@@ -131,7 +142,7 @@ func (u *updater) newReporter(ctx context.Context) (report func()) {
 	if u.opts.Progress == nil || u.at.Complete {
 		return func() {}
 	}
-	rest := TotalsOptions{Prefix: u.opts.Prefix, Start: u.at.start(), Where: u.opts.Where, OnMisfits: api.MisfitsReport, Timeout: api.MaxTimeout}
+	rest := TotalsOptions{Prefix: u.opts.Prefix, Start: boundAfter(u.at.After), Where: u.opts.Where, OnMisfits: api.MisfitsReport, Timeout: api.MaxTimeout}
 	totals, countErr := u.c.totals(ctx, opUpdateAll, &rest)
 	began := time.Now()
 	return func() {

@@ -70,7 +70,7 @@ func TestUpdateAllRunsOnce(t *testing.T) {
 			t.Errorf("the progress is %+v", reports)
 		}
 		status, err = c.UpdateAll(t.Context(), raiseOptions, raise)
-		if status != (client.UpdateAllStatus{Changed: 1000, Earlier: 1000, WasComplete: true}) || err != nil {
+		if status != (client.UpdateAllStatus{Earlier: 1000, WasComplete: true}) || err != nil {
 			t.Errorf("again: %+v, %v", status, err)
 		}
 		wantRaised(t, c, 1000, 1)
@@ -103,12 +103,69 @@ func TestUpdateAllContinuesAfterAnyCommit(t *testing.T) {
 				t.Fatal(err)
 			}
 			status, err := c.UpdateAll(t.Context(), raiseOptions, raise)
-			if status.Changed != count || status.Earlier != min(100*fatal, count) || err != nil {
+			if status.Earlier+status.Changed != count || status.Earlier != min(100*fatal, count) || err != nil {
 				t.Errorf("%+v, %v", status, err)
 			}
 			wantRaised(t, c, count, 1)
 		})
 	}
+}
+
+// The patch makes each record a misfit of the filter. A commit within a long page succeeds, but its response is lost.
+func TestUpdateAllDoesNotStopAtItsOwnMisfits(t *testing.T) {
+	for _, on := range []api.OnMisfits{api.MisfitsFail, api.MisfitsReport} {
+		testnet.Run(t, string(on), func(t *testing.T) {
+			var reported, want api.Misfits
+			node, c := nodeAndClient(t, client.Config{OnMisfits: reported.Add})
+			if _, err := c.Import(t.Context(), zeroRecords(500), client.ImportOptions{}); err != nil {
+				t.Fatal(err)
+			}
+			if on == api.MisfitsReport {
+				want = api.Misfits{Count: 1, Key: "r/0200x"}
+				mustPut(t, c, want.Key, "text")
+				time.Sleep(time.Second) // pages are long only without other clients
+			}
+			commits := 0
+			node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+				if r.URL.Path != api.PathTxn {
+					return false
+				}
+				if commits++; commits != 2 {
+					return false
+				}
+				node.Answer(httptest.NewRecorder(), r)
+				clienttest.WriteProblem(w, r, api.ErrUnknownOutcome)
+				return true
+			})
+			opts := raiseOptions
+			opts.Where = []client.Filter{client.In("/n", 0)}
+			opts.OnMisfits = on
+			status, err := c.UpdateAll(t.Context(), opts, func(client.Item) (any, error) { return map[string]string{"n": "none"}, nil })
+			if status.Changed != 500 || err != nil || reported != want {
+				t.Errorf("%+v, %v, with %+v", status, err, reported)
+			}
+		})
+	}
+}
+
+func TestUpdateAllTellsEntriesFromRecords(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := nodeAndClient(t, client.Config{})
+		mustPut(t, c, "r/1234567824702058497", `{"n":0}`)
+		if _, err := c.Transact(t.Context(), client.NewTxn().Append("r/{j}", []byte(`{"n":0}`))); err != nil {
+			t.Fatal(err)
+		}
+		opts := raiseOptions
+		opts.Where = []client.Filter{client.Exists("/n")} // it leaves out the counter
+		var keys []string
+		_, err := c.UpdateAll(t.Context(), opts, func(item client.Item) (any, error) {
+			keys = append(keys, item.Key)
+			return raise(item)
+		})
+		if fmt.Sprint(keys) != "[r/1234567824702058497]" || err != nil {
+			t.Error(keys, err)
+		}
+	})
 }
 
 // Later releases must continue a change of this one.
@@ -215,7 +272,7 @@ func TestUpdateAllStopsAtMisfitsOrReportsThem(t *testing.T) {
 			}
 			opts.OnMisfits = api.MisfitsReport
 			status, err := c.UpdateAll(t.Context(), opts, raise)
-			if status.Changed != 2 || err != nil || reported != (api.Misfits{Count: 1, Key: "r/b"}) {
+			if status.Changed != 1 || err != nil || reported != (api.Misfits{Count: 1, Key: "r/b"}) {
 				t.Errorf("%+v, %v, with %+v", status, err, reported)
 			}
 		})

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -24,8 +23,10 @@ type updater struct {
 	at     updateProgress // as far as this call knows
 	stored []byte         // the value of the progress key when this call last saw it; nil if it was absent
 	// cursor continues the listing, "" if that must begin after at.After. It may lie further on, because a filtered page can be empty.
-	cursor  string
-	misfits api.Misfits // before the cursor
+	cursor string
+	// journal is the key above the last record that looked like an entry, and isJournal says whether it has a counter.
+	journal   string
+	isJournal bool
 
 	size      int           // of the next page
 	contended string        // the record to reserve in the next step, because it was alone in a transaction that lost; "" for none
@@ -35,7 +36,7 @@ type updater struct {
 }
 
 func (u *updater) status() UpdateAllStatus {
-	return UpdateAllStatus{Changed: u.at.Changed, Earlier: u.first.Changed, WasComplete: u.first.Complete}
+	return UpdateAllStatus{Changed: u.at.Changed - u.first.Changed, Earlier: u.first.Changed, WasComplete: u.first.Complete}
 }
 
 // setback is an error after which the updater reads again.
@@ -123,15 +124,23 @@ func (u *updater) reserveContended(ctx context.Context) (held reservation) {
 }
 
 // read returns the next page. That is longer than a transaction only if nobody is likely to write before its last commit.
+//
+// The rest of a long page is read by itself. Its misfits are known already, and the committed patches may have made further ones.
 func (u *updater) read(ctx context.Context) (listedPage, error) {
-	if u.c.hasOtherClients() || len(u.at.Until) > 0 {
+	if u.c.hasOtherClients() || u.at.isInPage() {
 		u.size = min(u.size, maxUpdated)
 	}
-	list := ListOptions{Prefix: u.opts.Prefix, Start: u.at.start(), PageSize: u.size, Where: u.opts.Where, isBulk: true}
-	if len(list.Where) > 0 {
-		list.OnMisfits = cmp.Or(u.opts.OnMisfits, api.MisfitsFail)
+	list := ListOptions{
+		Prefix: u.opts.Prefix, Start: boundAfter(u.at.After), End: boundAfter(u.at.Until), PageSize: u.size, Where: u.opts.Where, isBulk: true,
+	}
+	if len(list.Where) > 0 && u.failsAtMisfits() {
+		list.OnMisfits = api.MisfitsFail
 	}
 	return u.c.listPage(ctx, &list, 0, u.cursor)
+}
+
+func (u *updater) failsAtMisfits() bool {
+	return u.opts.OnMisfits != api.MisfitsReport && !u.at.isInPage()
 }
 
 // write commits the changes of a page, and goes on to the next. If the page needs several transactions, it stops early for other clients.
@@ -147,18 +156,24 @@ func (u *updater) write(ctx context.Context, page *listedPage, changes []recordC
 		if err := u.commit(ctx, part, u.at.afterPart(page, part), held); err != nil {
 			return u.handleFailure(err, part, len(page.items))
 		}
+		u.cursor = ""
 		if u.c.hasOtherClients() {
 			return nil
 		}
 	}
-	if next := u.at.afterPage(page, len(changes)); len(page.items) > 0 || next.Complete {
+	next := u.at.afterPage(page, len(changes))
+	endsLongPage := u.at.isInPage() && !next.isInPage()
+	if len(page.items) > 0 || next.Complete {
 		if err := u.commit(ctx, changes, next, held); err != nil {
 			return u.handleFailure(err, changes, len(page.items))
 		}
 	}
+	u.at = next
 	u.cursor = page.next
+	if endsLongPage { // the cursor may have its bound
+		u.cursor = ""
+	}
 	u.size = min(2*u.size, api.MaxListLimit)
-	u.misfits.Add(page.misfits)
 	return nil
 }
 

@@ -672,8 +672,8 @@ class DeleteJournalResult:
 class UpdateAllStatus:
     """How far a change by Client.update_all is. Only on_progress gets the estimates left and time_left, and only if they are known."""
 
-    changed: int  # All calls with this progress key have changed so many records.
-    earlier: int  # This part of changed is from before this call.
+    changed: int  # So many records were changed since this call began.
+    earlier: int  # Earlier calls with this progress key have changed so many.
     was_complete: bool  # The change was complete before this call, which has therefore done nothing.
     left: Optional[int] = None  # So many records are still to be passed to the function.
     time_left: Optional[float] = None  # seconds
@@ -4237,10 +4237,10 @@ class _Misfits:
         self._count = min(self._count + int(found.get("count", 0)), _MOST_MISFITS)
         self._key = self._key or _short(self._prefix, found)
 
-    def include(self, page: _Misfits, keys: Sequence[str]) -> None:
-        """Counts the misfits that a node has reported for a page, and further keys that the client has found there."""
-        self._count = min(self._count + page._count + len(keys), _MOST_MISFITS)
-        self._key = self._key or page._key or next(iter(keys), "")
+    def include(self, count: int, key: str) -> None:
+        """Counts misfits that no node has reported to this call."""
+        self._count = min(self._count + count, _MOST_MISFITS)
+        self._key = self._key or key
 
     def warn(self, ended: bool = True) -> None:
         """Warns of the first misfits at once, because the program may leave its loop. It warns of further ones when the call has ended.
@@ -6963,7 +6963,6 @@ class _Dispatcher:
         self._equal = list(equal)
         self._lease = timedelta(seconds=_seconds(lease))
         self._closings = client._closings.count
-        self._stored_name = ""  # _steps belongs to the index with this name.
         self._steps: List[str] = []  # These names lead to the time in a record.
         self._size = _SHORTEST_CLAIM_PAGE  # The next page has this size.
         self._drawn: List[Item] = []  # These records of the last page have not been tried.
@@ -7008,12 +7007,12 @@ class _Dispatcher:
         return None
 
     def _draw(self, timeout: Optional[Seconds]) -> None:
-        """Reads a page, and chooses the records to try. The errors of the query name a missing index, and a field that is no time."""
+        """Reads a page, and chooses the records to try."""
+        if not self._steps:
+            self._find_field(timeout)
         now = datetime.now(timezone.utc)
         query = _Query(self._client, self._index, self._equal, OMITTED, now, False, (), None, False, self._size, True, None)
         page, cursor = query.one_page(timeout)
-        if query._stored_name != self._stored_name:
-            self._find_field(query._stored_name, timeout)
         self.misfits = query.misfits
         self._drawn = random.SystemRandom().sample(page, min(len(page), _CLAIMS_OF_PAGE))  # Programs may seed random alike.
         self._drawn_at = time.monotonic()
@@ -7021,13 +7020,19 @@ class _Dispatcher:
         self._size = max(self._size - self._size // 8, _SHORTEST_CLAIM_PAGE)
 
     @_hooked("claim")
-    def _find_field(self, stored: str, timeout: Optional[Seconds]) -> None:
+    def _find_field(self, timeout: Optional[Seconds]) -> None:
+        """It queries first, because only the error of a query says why an index is missing."""
+        query = _Query(self._client, self._index, (), OMITTED, OMITTED, False, (), None, False, 1, True, None)
+        query.one_page(timeout)
         indexes = _send_to_indexes(self._client, _Request(self._op, "GET", _INDEXES), timeout).json()["indexes"]
-        fields = next((index["fields"][len(self._equal) :] for index in indexes if index["name"] == stored), None)
-        if not fields or fields[0]["type"] != "time":
+        every = next((index["fields"] for index in indexes if index["name"] == query._stored_name), None)
+        if not every:
             raise UnavailableError(f"{self._op}: the node does not list the index yet")
+        fields = every[len(self._equal) :]
+        if not fields or fields[0]["type"] != "time":
+            found = f"equal has {len(self._equal)} values, and the fields are " + ", ".join(f"{f['field']}:{f['type']}" for f in every)
+            raise InvalidRequestError(f"{self._op}: the field after those in equal must have the type time, but {found}")
         self._steps = [step.replace("~1", "/").replace("~0", "~") for step in fields[0]["field"].split("/")[1:]]
-        self._stored_name = stored
 
     def _take(self, due: Item, timeout: Optional[Seconds]) -> Item:
         """Begins a lease. Its end has six digits after the second, because Python 3.9 parses only three or six."""
@@ -7695,6 +7700,14 @@ def _commit_place(own: bytes, key: bytes) -> _CommitPlace:
     return _ring_hash(own + key) >> 49, key
 
 
+def _bound_after(own: bytes, key: bytes) -> bytes:
+    """Returns the bound that follows a key, and no bound for none."""
+    stem = key.rstrip(b"\xff")
+    if stem and len(own + key) == _LONGEST_KEY:  # A bound is no longer than a key.
+        return stem[:-1] + bytes([stem[-1] + 1])
+    return key and key + b"\0"
+
+
 def _identify_change(prefix: bytes, where: str, change: bytes) -> str:
     """Returns the hash by which a progress key knows its change. where is the JSON text of the filters."""
     return hashlib.sha256(b"%d:%s%s%s" % (len(prefix), prefix, where.encode(), change)).hexdigest()
@@ -7715,13 +7728,8 @@ class _UpdateProgress(NamedTuple):
     passed: int = 0  # So many records lie up to after, changed or not.
     changed: int = 0
     complete: bool = False
-
-    def start(self, own: bytes) -> bytes:
-        """Returns the bound of the keys that are left."""
-        stem = self.after.rstrip(b"\xff")
-        if stem and len(own + self.after) == _LONGEST_KEY:  # A bound is no longer than a key.
-            return stem[:-1] + bytes([stem[-1] + 1])
-        return self.after and self.after + b"\0"
+    misfits: int = 0  # So many were left unchanged, up to after or until.
+    misfit: bytes = b""  # It is the key of one.
 
     def covers(self, own: bytes, key: bytes) -> bool:
         """Reports whether a key is done although it is greater than after."""
@@ -7731,15 +7739,24 @@ class _UpdateProgress(NamedTuple):
         """Returns the progress after the next part of a page's sorted changes."""
         return self._replace(until=until, last=last, changed=self.changed + changed)
 
-    def after_page(self, after: bytes, passed: int, changed: int, complete: bool) -> _UpdateProgress:
-        """Returns the progress after the last changes of a page. An empty page has an empty after."""
-        moved = self._replace(after=after or self.after, passed=self.passed + passed, changed=self.changed + changed, complete=complete)
-        return moved._replace(until=b"", last=b"") if complete or moved.after >= self.until else moved
+    def after_page(self, after: bytes, passed: int, changed: int, ended: bool) -> _UpdateProgress:
+        """Returns the progress after the last changes of a page. An empty page has an empty after. A part of a long one ends at until."""
+        moved = self._replace(after=after or self.after, passed=self.passed + passed, changed=self.changed + changed)
+        if not self.until:
+            return moved._replace(complete=ended)
+        return moved._replace(after=self.until, until=b"", last=b"") if ended or after == self.until else moved
+
+    def with_misfits(self, count: int, key: bytes) -> _UpdateProgress:
+        """Adds the misfits of a page, unless that is a part of a long one, whose misfits are known."""
+        return self if self.until else self._replace(misfits=min(self.misfits + count, _MOST_MISFITS), misfit=self.misfit or key)
 
     def encode(self) -> bytes:
         keys = {"after_b64": self.after, "until_b64": self.until, "last_b64": self.last}
         given = {name: base64.b64encode(key).decode() for name, key in keys.items() if key}
-        members = {"update_all": self.change, **given, "passed": self.passed, "changed": self.changed, "complete": self.complete}
+        members: Dict[str, object] = {"update_all": self.change, **given}
+        members.update(passed=self.passed, changed=self.changed, complete=self.complete)
+        if self.misfits:
+            members["misfits"] = {"count": self.misfits, **_json_field("key", self.misfit, "key")}
         return json.dumps(members, separators=(",", ":")).encode()
 
 
@@ -7749,6 +7766,8 @@ def _decode_progress(value: bytes) -> Optional[_UpdateProgress]:
         members = json.loads(value)
         after, until, last = (base64.b64decode(members.get(name + "_b64", ""), validate=True) for name in ("after", "until", "last"))
         progress = _UpdateProgress(members["update_all"], after, until, last, members["passed"], members["changed"], members["complete"])
+        if misfits := members.get("misfits"):
+            progress = progress._replace(misfits=int(misfits["count"]), misfit=_from_json(misfits, "key") or b"")
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return None
     return progress if (type(progress.passed), type(progress.changed), type(progress.complete)) == (int, int, bool) else None
@@ -7794,7 +7813,6 @@ class _Updater:
         self._dry_run = dry_run
         self._closings = client._closings.count
         self._rester = _Rester(client._cluster)
-        self.misfits = _Misfits(self._op, client._prefix)  # These lie before the cursor.
 
         self._at = _UpdateProgress(_identify_change(self._prefix, self._filters, _bytes(change, "change")))  # as far as this call knows
         self._first = self._at  # at the start of the call
@@ -7811,9 +7829,10 @@ class _Updater:
 
         self._listing: Optional[_Listing] = None  # It has read the page of the current step. It is None if that step has failed.
         self._page: List[Item] = []
-        self._non_objects: List[str] = []
         self._changes: List[_RecordChange] = []
         self._read_at = 0.0
+        self._journal = b""  # This key lies above the last record that looked like an entry.
+        self._is_journal = False  # It has a counter.
 
     def _check_keys(self) -> None:
         """Refuses arguments that would change everything, or that would change the progress itself."""
@@ -7829,7 +7848,15 @@ class _Updater:
         return self._at.complete
 
     def status(self) -> UpdateAllStatus:
-        return UpdateAllStatus(self._at.changed, self._first.changed, self._first.complete)
+        return UpdateAllStatus(self._at.changed - self._first.changed, self._first.changed, self._first.complete)
+
+    @property
+    def misfits(self) -> _Misfits:
+        """Those of the whole change, unless an earlier call has completed it."""
+        misfits = _Misfits(self._op, self._client._prefix)
+        if not self._first.complete:
+            misfits.include(self._at.misfits, _text(self._at.misfit))
+        return misfits
 
     def estimate(self) -> UpdateAllStatus:
         """Returns the status for on_progress."""
@@ -7851,7 +7878,7 @@ class _Updater:
         self._began = self._served = time.monotonic()
 
     def _count_records(self) -> None:
-        members = _json_texts(_bounds(self._client._prefix, self._prefix, self._at.start(self._client._prefix), ""))
+        members = _json_texts(_bounds(self._client._prefix, self._prefix, _bound_after(self._client._prefix, self._at.after), ""))
         members.update(_filter_members(self._where, "report"))
         with contextlib.suppress(Error):  # The change can do without an estimate.
             self._count = int(_request_total(self._client, self._op, members, _TOTAL)["groups"][0]["count"])
@@ -7896,14 +7923,15 @@ class _Updater:
         """
         self._listing = None
         self._changes = []
-        self._non_objects = []
         with self._outlasting_outages():
             if self._setbacks:
                 self._load(timeout)
             if not self.complete:
                 self._reserve_contended()
-                self._read_page(timeout)
-                return [_ExactItem(i.key, i.value, i.version, i.ttl, i.content_type) for i in self._page if self._is_pending(i)]
+                listing = self._read_page(timeout)
+                pending = [item for item in self._page if self._is_pending(item, listing.misfits, timeout)]
+                self._listing = listing
+                return [_ExactItem(i.key, i.value, i.version, i.ttl, i.content_type) for i in pending]
         return []
 
     def _reserve_contended(self) -> None:
@@ -7913,32 +7941,49 @@ class _Updater:
             self.runs = _Runs(self._client, self._client._timeout)
             self.runs.reserve_key(key, self._prepared)
 
-    def _read_page(self, timeout: Optional[Seconds]) -> None:
-        """A page is longer than a transaction only if nobody is likely to write before its last commit."""
+    def _read_page(self, timeout: Optional[Seconds]) -> _Listing:
+        """A page is longer than a transaction only if nobody is likely to write before its last commit.
+
+        The rest of a long page is read by itself. Its misfits are known already, and the committed patches may have made further ones.
+        """
         if self._rester.has_other_clients() or self._at.until:
             self._size = min(self._size, _MOST_UPDATED)
         self._read_at = time.monotonic()
-        on_misfits = self._on_misfits if self._where else None
-        start = self._at.start(self._client._prefix)
-        listing = _Listing(self._client, self._prefix, start, "", None, False, False, False, "", self._where, on_misfits)
+        on_misfits: OnMisfits = "fail" if self._where and self._fails_at_misfits() else None
+        start, end = (_bound_after(self._client._prefix, key) for key in (self._at.after, self._at.until))
+        listing = _Listing(self._client, self._prefix, start, end, None, False, False, False, "", self._where, on_misfits)
         listing.continue_at(self._cursor)
         with self._rester.working():
             self._page = listing.next_page(timeout, self._size)
-        self._listing = listing
+        return listing
 
-    def _is_pending(self, item: Item) -> bool:
+    def _fails_at_misfits(self) -> bool:
+        return self._on_misfits == "fail" and not self._at.until
+
+    def _is_entry(self, key: bytes, timeout: Optional[Seconds]) -> bool:
+        """Reports whether a key is the entry of a journal. Its readers would take a new version for another entry."""
+        journal = key.rpartition(b"/")[0]
+        if not journal or not _entry_number(journal, key):
+            return False
+        if journal != self._journal:  # The id of a record may have 19 digits too.
+            counter = self._client.get(journal, timeout=timeout)
+            self._journal = journal
+            self._is_journal = bool(counter and (counter.content_type or "").startswith(_COUNTER_TYPE))
+        return self._is_journal
+
+    def _is_pending(self, item: Item, misfits: _Misfits, timeout: Optional[Seconds]) -> bool:
         """Reports whether the function must get a record. It notes or refuses a value that no patch can change."""
-        if _is_protected(item):
+        if _is_protected(item) or self._is_entry(_bytes(item.key, "key"), timeout):
             return False
         if _is_json_object(item.value):
             return not self._at.covers(self._client._prefix, _bytes(item.key, "key"))
-        if self._on_misfits == "fail":
+        if self._fails_at_misfits():
             remedy = 'correct or delete it, or pass on_misfits="report" to leave such values unchanged'
             error = MisfitsError(f"{self._op}: {_quoted('the value of', item.key)} is no JSON object: {remedy}")
             error.count = 1
             error.key = item.key
             raise error
-        self._non_objects.append(item.key)
+        misfits.include(1, item.key)
         return False
 
     def add(self, item: Item, patch: object) -> None:
@@ -7964,26 +8009,29 @@ class _Updater:
         return self.complete or not self._setbacks
 
     def _write_page(self, listing: _Listing, timeout: Optional[Seconds]) -> bool:
-        """Commits the changes of a page, and goes behind it. If the page needs several transactions, it stops early for other clients.
+        """Commits the changes of a page, and goes on to the next. If the page needs several transactions, it stops early for other clients.
 
         Of 64 partitions, 100 neighboring keys lie in about 50, and 100 of 1,000 that are sorted by partition in about 7.
         """
         changes = self._changes
         end = _bytes(self._page[-1].key, "key") if self._page else b""
+        misfits = listing.misfits._count, _bytes(listing.misfits._key, "key")
         if len(changes) > _MOST_UPDATED:
             changes.sort(key=lambda change: _commit_place(self._client._prefix, change.key))
         while len(changes) > _MOST_UPDATED:
             part, changes = changes[:_MOST_UPDATED], changes[_MOST_UPDATED:]
-            if not self._commit(part, self._at.after_part(end, part[-1].key, len(part)), timeout):
+            if not self._commit(part, self._at.with_misfits(*misfits).after_part(end, part[-1].key, len(part)), timeout):
                 return False
+            self._cursor = ""
             if self._rester.has_other_clients():
                 return True
-        progress = self._at.after_page(end, len(self._page), len(changes), listing.ended)
-        if (self._page or listing.ended) and not self._commit(changes, progress, timeout):
+        progress = self._at.with_misfits(*misfits).after_page(end, len(self._page), len(changes), listing.ended)
+        ends_long_page = self._at.until and not progress.until
+        if (self._page or progress.complete) and not self._commit(changes, progress, timeout):
             return False
-        self._cursor = listing.cursor
+        self._at = progress
+        self._cursor = "" if ends_long_page else listing.cursor  # That may have the bound of the long page.
         self._size = min(2 * self._size, _LARGEST_PAGE)
-        self.misfits.include(listing.misfits, self._non_objects)
         return True
 
     def _commit(self, changes: List[_RecordChange], progress: _UpdateProgress, timeout: Optional[Seconds]) -> bool:
@@ -8060,7 +8108,8 @@ class _UpdateCalls:
         progress_key names the change, and stores how far it is. It must lie outside the prefix. Each transaction changes up to 100 records,
         if they are unchanged, and advances that key. So no other write is lost, and neither a crash nor a second caller changes a record
         twice. The same call continues an interrupted change, and does nothing after a complete one. It misses records that are written
-        at keys that it has already passed, so update the programs that write them first. It leaves out protected keys.
+        at keys that it has already passed, so update the programs that write them first. It leaves out journals, and the protected
+        keys of consumer groups.
 
         change may describe what fn does. A progress key refuses a call with another prefix, where or change. Without where, the Go SDK can
         continue a change that Python has begun, and the other way round.

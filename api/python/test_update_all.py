@@ -61,8 +61,27 @@ class Records:
         self.assertEqual([item.json().get("runs") for item in self.kv.list("r/")], [1] * count)
 
 
-class TestLongestKey(Records, unittest.TestCase):
-    def test_continues_after_it(self):
+class TestContinuing(Records, unittest.TestCase):
+    def test_own_misfits_do_not_stop_a_long_page(self):
+        self.fill(500)
+        self.kv.put("r/0200x", "text")
+        commits = itertools.count(1)
+
+        def lose_a_response(request):
+            if request.target == "/v1/txn" and next(commits) == 2:
+                raise ringkv.OutcomeUnknownError("lost")
+
+        with exchanges(False, lose_a_response), self.assertWarns(ringkv.MisfitWarning) as warned:
+            status = self.update(lambda item: {"n": "none"}, where=[Between("/n", 0)], on_misfits="report")
+        self.assertEqual((status.changed, warned.warning.count, warned.warning.key), (500, 1, "r/0200x"))
+
+    def test_entries_of_journals_stay(self):
+        self.kv.put("r/1234567824702058497", "{}")
+        self.kv.txn().append("r/{j}", "{}").commit()
+        self.assertEqual(self.update().changed, 1)
+        self.assertEqual(self.kv.get("r/1234567824702058497").json(), {"runs": 1})
+
+    def test_after_the_longest_key(self):
         self.fill(99)
         self.kv.put_many({"r/".ljust(1024 - len(self.id() + "/"), "k"): "{}", "r/z": "text"})
         self.assertRaises(ringkv.MisfitsError, self.update)
@@ -96,7 +115,7 @@ class TestUpdateAll(Records, unittest.TestCase):
         self.assertFalse(self.kv.exists("progress"))
         self.assertEqual(self.update(on_progress=reports.append), UpdateAllStatus(250, 0, False))
         self.assertEqual((reports[0].left, reports[0].time_left > 0, reports[-1]), (150, True, UpdateAllStatus(250, 0, False, 0, 0)))
-        self.assertEqual(self.update(), UpdateAllStatus(250, 250, True))
+        self.assertEqual(self.update(), UpdateAllStatus(0, 250, True))
         self.assert_changed_once(250)
 
     def test_two_runners_beside_writers(self):
@@ -128,7 +147,7 @@ class TestUpdateAll(Records, unittest.TestCase):
         with exchanges(False, interrupt):
             self.assertRaises(KeyboardInterrupt, self.update)
         self.assertIn("until_b64", self.kv.get("progress").json())
-        self.assertEqual(self.update(), UpdateAllStatus(800, 500, False))
+        self.assertEqual(self.update(), UpdateAllStatus(300, 500, False))
         self.assert_changed_once(800)
 
     def test_a_lost_response_changes_nothing_twice(self):
@@ -154,7 +173,7 @@ class TestUpdateAll(Records, unittest.TestCase):
             with self.subTest(error), self.assertRaises(type(error)) as caught:
                 self.update(fail)
             self.assertIs(caught.exception, error)
-        self.assertEqual(self.update(), UpdateAllStatus(150, 100, False))
+        self.assertEqual(self.update(), UpdateAllStatus(50, 100, False))
         self.assert_changed_once(150)
 
     def test_refusals(self):
@@ -215,6 +234,7 @@ class TestUpdateAll(Records, unittest.TestCase):
             self.assertEqual(self.update(where=[Between("/n", 1)], on_misfits="report").changed, 2)
         self.assertEqual((warned.warning.key, warned.filename), ("r/word", __file__))
         self.kv.append("r/{journal}", "no object")
+        self.kv.put("r/text", "no object")
         with self.assertWarns(ringkv.MisfitWarning) as warned:
             self.assertEqual(self.update(on_misfits="report", progress_key="second").changed, 4)
         self.assertEqual(warned.warning.count, 1)
@@ -286,7 +306,7 @@ class TestAsyncUpdateAll(Records, unittest.IsolatedAsyncioTestCase):
             task.cancel()
             with self.assertRaises(asyncio.CancelledError):
                 await task
-            self.assertEqual(await kv.update_all("r/", bump, progress_key="progress", on_progress=report), UpdateAllStatus(250, 100, False))
+            self.assertEqual(await kv.update_all("r/", bump, progress_key="progress", on_progress=report), UpdateAllStatus(150, 100, False))
         self.assertEqual(reports, [50, 0])
         self.assert_changed_once(250)
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/cmd/ringkv/output"
+	"github.com/ringkv/ringkv/internal/jsondoc"
 )
 
 const updateAllLong = `Change the JSON objects with a prefix, while other programs use them. Each
@@ -20,7 +22,7 @@ other clients, the command rests four times as long as it writes.
 
 --patch is a JSON Merge Patch, in which null removes a field. --copy stores the
 value of the field FROM, as it was before the patch, in the field TO. It does
-nothing to a record without FROM.
+nothing to a record without FROM, and is refused if no selected record has that.
 
 --progress names a key outside the prefix, which stores how far the change is.
 Repeat the same command to continue it. Once it is complete, the command does
@@ -46,7 +48,10 @@ type updateAllRun struct {
 	opts   client.UpdateAllOptions
 	filter filterFlags
 	edit   recordEdit
-	shown  []shownChange // of a dry run
+
+	hasChecked bool          // checkCopies has ended, whose misfits the change reports again
+	hasRecords bool          // the change has selected one
+	shown      []shownChange // of a dry run
 }
 
 // shownChange is a record before and after its change.
@@ -79,6 +84,12 @@ func (a *app) updateAllCommand() *cobra.Command {
 				u.opts.Where = where
 				u.opts.OnMisfits = u.filter.onMisfits
 				u.opts.Change = u.edit.String()
+				report := a.OnMisfits
+				a.OnMisfits = func(m api.Misfits) {
+					if u.hasChecked {
+						report(m)
+					}
+				}
 				return a.WithGivenTimeout(cmd, u.run)
 			})
 		},
@@ -97,24 +108,69 @@ func (a *app) updateAllCommand() *cobra.Command {
 }
 
 func (u *updateAllRun) run(ctx context.Context, c *client.Client) error {
+	if err := u.checkCopies(ctx, c); err != nil {
+		return err
+	}
+	u.hasChecked = true
 	var end func()
 	u.opts.Progress, end = u.newProgress()
 	status, err := c.UpdateAll(ctx, u.opts, u.change)
 	end()
-	if err != nil && status.Changed > 0 && !u.opts.DryRun {
-		u.Note("%s changed so far. The same command continues the change", cli.Counted(status.Changed, "record"))
-	}
-	if misfit, ok := errors.AsType[*api.MisfitsError](err); ok && !errors.As(err, new(*api.Problem)) { // no node has found it
-		return fmt.Errorf("the value of %q is no JSON object. Correct or delete it, and repeat the command. "+
-			"To leave such values unchanged, add --on-misfits report", misfit.Key)
+	if err != nil && status.Earlier+status.Changed > 0 && !u.opts.DryRun {
+		u.Note("%s changed so far. The same command continues the change", cli.Counted(status.Earlier+status.Changed, "record"))
 	}
 	if err != nil {
-		return err
+		return explainNoObject(err)
+	}
+	if !u.hasRecords && !status.WasComplete && status.Earlier == 0 {
+		u.Warn("no record is selected. If you expected some, check the prefix and --where, and give a new progress key")
 	}
 	return u.printResult(status)
 }
 
+// explainNoObject names the flag in the error for a value that is no object. Unlike other misfits, the client finds that itself.
+func explainNoObject(err error) error {
+	if misfit, ok := errors.AsType[*api.MisfitsError](err); ok && !errors.As(err, new(*api.Problem)) {
+		return fmt.Errorf("the value of %q is no JSON object. Correct or delete it, and repeat the command. "+
+			"To leave such values unchanged, add --on-misfits report", misfit.Key)
+	}
+	return err
+}
+
+// checkCopies refuses to begin if no selected record has the source of a copy. With a misspelled one, a rename would only remove the field.
+// It reads until it has met all sources, so usually one page.
+func (u *updateAllRun) checkCopies(ctx context.Context, c *client.Client) error {
+	if len(u.edit.copies) == 0 {
+		return nil
+	}
+	errMet := errors.New("all sources were met")
+	unmet := slices.Clone(u.edit.copies)
+	selected := 0
+	search := u.opts
+	search.DryRun = true
+	status, err := c.UpdateAll(ctx, search, func(item client.Item) (any, error) {
+		selected++
+		unmet = slices.DeleteFunc(unmet, func(c fieldCopy) bool {
+			_, err := jsondoc.Lookup(item.Value, []byte(c.from))
+			return err == nil
+		})
+		if len(unmet) == 0 {
+			return nil, errMet
+		}
+		return struct{}{}, nil
+	})
+	switch {
+	case errors.Is(err, errMet):
+		return nil
+	case err != nil || selected == 0 || status.Earlier > 0:
+		return explainNoObject(err)
+	}
+	const text = "%w: none of the selected records has the field %s of --copy. Check its spelling, or add --where '%[2]s!'"
+	return fmt.Errorf(text, client.ErrInvalid, plain(unmet[0].from))
+}
+
 func (u *updateAllRun) change(item client.Item) (any, error) {
+	u.hasRecords = true
 	edited, result, err := u.edit.apply(item.Value)
 	if err != nil {
 		return nil, fmt.Errorf("cannot change %q: %w", item.Key, err)
@@ -141,7 +197,7 @@ func (u *updateAllRun) newProgress() (_ func(client.UpdateAllStatus), end func()
 			return
 		}
 		shownAt = time.Now()
-		line := u.verb() + " " + cli.Counted(s.Changed, "record")
+		line := u.verb() + " " + cli.Counted(s.Earlier+s.Changed, "record")
 		if s.Left >= 0 {
 			line += fmt.Sprintf(", %d to go, %v left", s.Left, s.TimeLeft.Round(time.Second))
 		}
@@ -161,7 +217,7 @@ func (u *updateAllRun) printResult(s client.UpdateAllStatus) error {
 	for _, c := range u.shown {
 		text += fmt.Sprintf("%s\n- %s\n+ %s\n", plain(c.key), plain(c.Before), plain(c.After))
 	}
-	text += u.verb() + " " + cli.Counted(s.Changed-s.Earlier, "record")
+	text += u.verb() + " " + cli.Counted(s.Changed, "record")
 	switch {
 	case s.WasComplete:
 		text += fmt.Sprintf(": this change was already complete, with %s", cli.Counted(s.Earlier, "record"))
@@ -174,5 +230,5 @@ func (u *updateAllRun) printResult(s client.UpdateAllStatus) error {
 		WasComplete bool          `json:"was_complete"`
 		DryRun      bool          `json:"dry_run,omitempty"`
 		Examples    []shownChange `json:"examples,omitempty"`
-	}{s.Changed - s.Earlier, s.Earlier, s.WasComplete, u.opts.DryRun, u.shown}, "%s\n", text)
+	}{s.Changed, s.Earlier, s.WasComplete, u.opts.DryRun, u.shown}, "%s\n", text)
 }

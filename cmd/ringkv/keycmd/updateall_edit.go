@@ -93,6 +93,12 @@ func (e *recordEdit) apply(record []byte) (edited []byte, result any, err error)
 		if err != nil {
 			return nil, nil, fmt.Errorf("a name on the way to %s occurs twice", plain(c.from))
 		}
+		if old, _ := jsondoc.Lookup(record, []byte(c.to)); bytes.Equal(old, value) {
+			continue
+		}
+		if err := checkParents(record, c.to); err != nil {
+			return nil, nil, err
+		}
 		if value[0] == '{' || value[0] == 'n' {
 			afterwards[c.to] = value
 			value = []byte("null")
@@ -121,6 +127,17 @@ func (e *recordEdit) apply(record []byte) (edited []byte, result any, err error)
 		return edited, client.Replacement(edited), nil
 	}
 	return edited, json.RawMessage(patch), nil
+}
+
+// checkParents refuses a copy into a field that is no object, which a patch would replace by one.
+func checkParents(record []byte, pointer string) error {
+	for parent, _, _ := strings.CutLast(pointer, "/"); parent != ""; parent, _, _ = strings.CutLast(parent, "/") {
+		if value, err := jsondoc.Lookup(record, []byte(parent)); err == nil && value[0] != '{' && value[0] != 'n' {
+			return fmt.Errorf("a copy to %s would destroy the value of %s, which is no object: correct the record, or copy to another field",
+				plain(pointer), plain(parent))
+		}
+	}
+	return nil
 }
 
 // withMember adds a member to an object, with the objects on the way to it. It fails if the member exists, or if the way has no object.

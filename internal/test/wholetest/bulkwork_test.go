@@ -105,7 +105,7 @@ func TestUpdateAllChangesEachRecordOnce(t *testing.T) {
 				return raise(item)
 			})
 			switch {
-			case err == nil && status.Changed == records:
+			case err == nil && status.Earlier+status.Changed == records:
 				complete.Store(true)
 			case err == nil || ctx.Err() == nil:
 				w.fail("a runner has ended with %+v, %v", status, err)

@@ -48,7 +48,6 @@ class _Dispatcher:
         self._equal = list(equal)
         self._lease = timedelta(seconds=_seconds(lease))
         self._closings = client._closings.count
-        self._stored_name = ""  # _steps belongs to the index with this name.
         self._steps: List[str] = []  # These names lead to the time in a record.
         self._size = _SHORTEST_CLAIM_PAGE  # The next page has this size.
         self._drawn: List[Item] = []  # These records of the last page have not been tried.
@@ -93,12 +92,12 @@ class _Dispatcher:
         return None
 
     def _draw(self, timeout: Optional[Seconds]) -> None:
-        """Reads a page, and chooses the records to try. The errors of the query name a missing index, and a field that is no time."""
+        """Reads a page, and chooses the records to try."""
+        if not self._steps:
+            self._find_field(timeout)
         now = datetime.now(timezone.utc)
         query = _Query(self._client, self._index, self._equal, OMITTED, now, False, (), None, False, self._size, True, None)
         page, cursor = query.one_page(timeout)
-        if query._stored_name != self._stored_name:
-            self._find_field(query._stored_name, timeout)
         self.misfits = query.misfits
         self._drawn = random.SystemRandom().sample(page, min(len(page), _CLAIMS_OF_PAGE))  # Programs may seed random alike.
         self._drawn_at = time.monotonic()
@@ -106,13 +105,19 @@ class _Dispatcher:
         self._size = max(self._size - self._size // 8, _SHORTEST_CLAIM_PAGE)
 
     @_hooked("claim")
-    def _find_field(self, stored: str, timeout: Optional[Seconds]) -> None:
+    def _find_field(self, timeout: Optional[Seconds]) -> None:
+        """It queries first, because only the error of a query says why an index is missing."""
+        query = _Query(self._client, self._index, (), OMITTED, OMITTED, False, (), None, False, 1, True, None)
+        query.one_page(timeout)
         indexes = _send_to_indexes(self._client, _Request(self._op, "GET", _INDEXES), timeout).json()["indexes"]
-        fields = next((index["fields"][len(self._equal) :] for index in indexes if index["name"] == stored), None)
-        if not fields or fields[0]["type"] != "time":
+        every = next((index["fields"] for index in indexes if index["name"] == query._stored_name), None)
+        if not every:
             raise UnavailableError(f"{self._op}: the node does not list the index yet")
+        fields = every[len(self._equal) :]
+        if not fields or fields[0]["type"] != "time":
+            found = f"equal has {len(self._equal)} values, and the fields are " + ", ".join(f"{f['field']}:{f['type']}" for f in every)
+            raise InvalidRequestError(f"{self._op}: the field after those in equal must have the type time, but {found}")
         self._steps = [step.replace("~1", "/").replace("~0", "~") for step in fields[0]["field"].split("/")[1:]]
-        self._stored_name = stored
 
     def _take(self, due: Item, timeout: Optional[Seconds]) -> Item:
         """Begins a lease. Its end has six digits after the second, because Python 3.9 parses only three or six."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from typing import Any, Mapping, Sequence
+from typing import Any, Mapping
 
 from ._encoding import _short
 from ._errors import InvalidRequestError, MisfitWarning, MisfitsError
@@ -32,10 +32,10 @@ class _Misfits:
         self._count = min(self._count + int(found.get("count", 0)), _MOST_MISFITS)
         self._key = self._key or _short(self._prefix, found)
 
-    def include(self, page: _Misfits, keys: Sequence[str]) -> None:
-        """Counts the misfits that a node has reported for a page, and further keys that the client has found there."""
-        self._count = min(self._count + page._count + len(keys), _MOST_MISFITS)
-        self._key = self._key or page._key or next(iter(keys), "")
+    def include(self, count: int, key: str) -> None:
+        """Counts misfits that no node has reported to this call."""
+        self._count = min(self._count + count, _MOST_MISFITS)
+        self._key = self._key or key
 
     def warn(self, ended: bool = True) -> None:
         """Warns of the first misfits at once, because the program may leave its loop. It warns of further ones when the call has ended.

@@ -33,7 +33,8 @@ class _UpdateCalls:
         progress_key names the change, and stores how far it is. It must lie outside the prefix. Each transaction changes up to 100 records,
         if they are unchanged, and advances that key. So no other write is lost, and neither a crash nor a second caller changes a record
         twice. The same call continues an interrupted change, and does nothing after a complete one. It misses records that are written
-        at keys that it has already passed, so update the programs that write them first. It leaves out protected keys.
+        at keys that it has already passed, so update the programs that write them first. It leaves out journals, and the protected
+        keys of consumer groups.
 
         change may describe what fn does. A progress key refuses a call with another prefix, where or change. Without where, the Go SDK can
         continue a change that Python has begun, and the other way round.

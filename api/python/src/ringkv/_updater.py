@@ -12,18 +12,18 @@ from typing import Iterator, List, Mapping, NamedTuple, Optional, Protocol, Sequ
 from ._bulk import _Rester
 from ._closings import _Closings
 from ._deadlines import _TOTAL
-from ._encoding import Data, Seconds, _bounds, _bytes, _json_field, _quoted, _utf8
+from ._encoding import Data, Seconds, _bounds, _bytes, _entry_number, _json_field, _quoted, _text, _utf8
 from ._errors import ConditionFailedError, ConflictError, Error, InvalidRequestError, MisfitsError, OutcomeUnknownError, UnavailableError
 from ._exact_json import _ExactItem, _exact_text, _is_json_object
 from ._fields import _json_array, _json_object, _json_texts
 from ._filters import Filter, OnMisfits, _filter_members
-from ._journal import _is_protected
+from ._journal import _COUNTER_TYPE, _is_protected
 from ._listing import _LARGEST_PAGE, _Listing
 from ._misfits import _Misfits
 from ._request import _Request
 from ._runs import _Runs, _TxClient
 from ._totals import _request_total
-from ._update_progress import _UpdateProgress, _commit_place, _decode_progress, _identify_change
+from ._update_progress import _UpdateProgress, _bound_after, _commit_place, _decode_progress, _identify_change
 from ._values import Item, UpdateAllStatus
 
 _MOST_UPDATED = 100  # One transaction changes at most so many records.
@@ -62,7 +62,6 @@ class _Updater:
         self._dry_run = dry_run
         self._closings = client._closings.count
         self._rester = _Rester(client._cluster)
-        self.misfits = _Misfits(self._op, client._prefix)  # These lie before the cursor.
 
         self._at = _UpdateProgress(_identify_change(self._prefix, self._filters, _bytes(change, "change")))  # as far as this call knows
         self._first = self._at  # at the start of the call
@@ -79,9 +78,10 @@ class _Updater:
 
         self._listing: Optional[_Listing] = None  # It has read the page of the current step. It is None if that step has failed.
         self._page: List[Item] = []
-        self._non_objects: List[str] = []
         self._changes: List[_RecordChange] = []
         self._read_at = 0.0
+        self._journal = b""  # This key lies above the last record that looked like an entry.
+        self._is_journal = False  # It has a counter.
 
     def _check_keys(self) -> None:
         """Refuses arguments that would change everything, or that would change the progress itself."""
@@ -97,7 +97,15 @@ class _Updater:
         return self._at.complete
 
     def status(self) -> UpdateAllStatus:
-        return UpdateAllStatus(self._at.changed, self._first.changed, self._first.complete)
+        return UpdateAllStatus(self._at.changed - self._first.changed, self._first.changed, self._first.complete)
+
+    @property
+    def misfits(self) -> _Misfits:
+        """Those of the whole change, unless an earlier call has completed it."""
+        misfits = _Misfits(self._op, self._client._prefix)
+        if not self._first.complete:
+            misfits.include(self._at.misfits, _text(self._at.misfit))
+        return misfits
 
     def estimate(self) -> UpdateAllStatus:
         """Returns the status for on_progress."""
@@ -119,7 +127,7 @@ class _Updater:
         self._began = self._served = time.monotonic()
 
     def _count_records(self) -> None:
-        members = _json_texts(_bounds(self._client._prefix, self._prefix, self._at.start(self._client._prefix), ""))
+        members = _json_texts(_bounds(self._client._prefix, self._prefix, _bound_after(self._client._prefix, self._at.after), ""))
         members.update(_filter_members(self._where, "report"))
         with contextlib.suppress(Error):  # The change can do without an estimate.
             self._count = int(_request_total(self._client, self._op, members, _TOTAL)["groups"][0]["count"])
@@ -164,14 +172,15 @@ class _Updater:
         """
         self._listing = None
         self._changes = []
-        self._non_objects = []
         with self._outlasting_outages():
             if self._setbacks:
                 self._load(timeout)
             if not self.complete:
                 self._reserve_contended()
-                self._read_page(timeout)
-                return [_ExactItem(i.key, i.value, i.version, i.ttl, i.content_type) for i in self._page if self._is_pending(i)]
+                listing = self._read_page(timeout)
+                pending = [item for item in self._page if self._is_pending(item, listing.misfits, timeout)]
+                self._listing = listing
+                return [_ExactItem(i.key, i.value, i.version, i.ttl, i.content_type) for i in pending]
         return []
 
     def _reserve_contended(self) -> None:
@@ -181,32 +190,49 @@ class _Updater:
             self.runs = _Runs(self._client, self._client._timeout)
             self.runs.reserve_key(key, self._prepared)
 
-    def _read_page(self, timeout: Optional[Seconds]) -> None:
-        """A page is longer than a transaction only if nobody is likely to write before its last commit."""
+    def _read_page(self, timeout: Optional[Seconds]) -> _Listing:
+        """A page is longer than a transaction only if nobody is likely to write before its last commit.
+
+        The rest of a long page is read by itself. Its misfits are known already, and the committed patches may have made further ones.
+        """
         if self._rester.has_other_clients() or self._at.until:
             self._size = min(self._size, _MOST_UPDATED)
         self._read_at = time.monotonic()
-        on_misfits = self._on_misfits if self._where else None
-        start = self._at.start(self._client._prefix)
-        listing = _Listing(self._client, self._prefix, start, "", None, False, False, False, "", self._where, on_misfits)
+        on_misfits: OnMisfits = "fail" if self._where and self._fails_at_misfits() else None
+        start, end = (_bound_after(self._client._prefix, key) for key in (self._at.after, self._at.until))
+        listing = _Listing(self._client, self._prefix, start, end, None, False, False, False, "", self._where, on_misfits)
         listing.continue_at(self._cursor)
         with self._rester.working():
             self._page = listing.next_page(timeout, self._size)
-        self._listing = listing
+        return listing
 
-    def _is_pending(self, item: Item) -> bool:
+    def _fails_at_misfits(self) -> bool:
+        return self._on_misfits == "fail" and not self._at.until
+
+    def _is_entry(self, key: bytes, timeout: Optional[Seconds]) -> bool:
+        """Reports whether a key is the entry of a journal. Its readers would take a new version for another entry."""
+        journal = key.rpartition(b"/")[0]
+        if not journal or not _entry_number(journal, key):
+            return False
+        if journal != self._journal:  # The id of a record may have 19 digits too.
+            counter = self._client.get(journal, timeout=timeout)
+            self._journal = journal
+            self._is_journal = bool(counter and (counter.content_type or "").startswith(_COUNTER_TYPE))
+        return self._is_journal
+
+    def _is_pending(self, item: Item, misfits: _Misfits, timeout: Optional[Seconds]) -> bool:
         """Reports whether the function must get a record. It notes or refuses a value that no patch can change."""
-        if _is_protected(item):
+        if _is_protected(item) or self._is_entry(_bytes(item.key, "key"), timeout):
             return False
         if _is_json_object(item.value):
             return not self._at.covers(self._client._prefix, _bytes(item.key, "key"))
-        if self._on_misfits == "fail":
+        if self._fails_at_misfits():
             remedy = 'correct or delete it, or pass on_misfits="report" to leave such values unchanged'
             error = MisfitsError(f"{self._op}: {_quoted('the value of', item.key)} is no JSON object: {remedy}")
             error.count = 1
             error.key = item.key
             raise error
-        self._non_objects.append(item.key)
+        misfits.include(1, item.key)
         return False
 
     def add(self, item: Item, patch: object) -> None:
@@ -232,26 +258,29 @@ class _Updater:
         return self.complete or not self._setbacks
 
     def _write_page(self, listing: _Listing, timeout: Optional[Seconds]) -> bool:
-        """Commits the changes of a page, and goes behind it. If the page needs several transactions, it stops early for other clients.
+        """Commits the changes of a page, and goes on to the next. If the page needs several transactions, it stops early for other clients.
 
         Of 64 partitions, 100 neighboring keys lie in about 50, and 100 of 1,000 that are sorted by partition in about 7.
         """
         changes = self._changes
         end = _bytes(self._page[-1].key, "key") if self._page else b""
+        misfits = listing.misfits._count, _bytes(listing.misfits._key, "key")
         if len(changes) > _MOST_UPDATED:
             changes.sort(key=lambda change: _commit_place(self._client._prefix, change.key))
         while len(changes) > _MOST_UPDATED:
             part, changes = changes[:_MOST_UPDATED], changes[_MOST_UPDATED:]
-            if not self._commit(part, self._at.after_part(end, part[-1].key, len(part)), timeout):
+            if not self._commit(part, self._at.with_misfits(*misfits).after_part(end, part[-1].key, len(part)), timeout):
                 return False
+            self._cursor = ""
             if self._rester.has_other_clients():
                 return True
-        progress = self._at.after_page(end, len(self._page), len(changes), listing.ended)
-        if (self._page or listing.ended) and not self._commit(changes, progress, timeout):
+        progress = self._at.with_misfits(*misfits).after_page(end, len(self._page), len(changes), listing.ended)
+        ends_long_page = self._at.until and not progress.until
+        if (self._page or progress.complete) and not self._commit(changes, progress, timeout):
             return False
-        self._cursor = listing.cursor
+        self._at = progress
+        self._cursor = "" if ends_long_page else listing.cursor  # That may have the bound of the long page.
         self._size = min(2 * self._size, _LARGEST_PAGE)
-        self.misfits.include(listing.misfits, self._non_objects)
         return True
 
     def _commit(self, changes: List[_RecordChange], progress: _UpdateProgress, timeout: Optional[Seconds]) -> bool:

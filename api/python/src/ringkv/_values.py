@@ -213,8 +213,8 @@ class DeleteJournalResult:
 class UpdateAllStatus:
     """How far a change by Client.update_all is. Only on_progress gets the estimates left and time_left, and only if they are known."""
 
-    changed: int  # All calls with this progress key have changed so many records.
-    earlier: int  # This part of changed is from before this call.
+    changed: int  # So many records were changed since this call began.
+    earlier: int  # Earlier calls with this progress key have changed so many.
     was_complete: bool  # The change was complete before this call, which has therefore done nothing.
     left: Optional[int] = None  # So many records are still to be passed to the function.
     time_left: Optional[float] = None  # seconds
