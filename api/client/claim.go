@@ -33,9 +33,10 @@ const (
 	minClaimPage, maxClaimPage = 32, api.MaxListLimit
 	// Others claim from the same page, so it soon becomes stale. It serves for at most so many claims, and so long.
 	claimsOfPage  = 10
-	claimPageLife = 250 * time.Millisecond
-	// claimRest is the mean rest of a dispatcher that has found too little work.
-	claimRest = 250 * time.Millisecond
+	claimPageLife = time.Second
+	// claimRest is the mean rest of a dispatcher that has found too little work. It grows with the page, because losses on short pages mean
+	// that there are more dispatchers than jobs.
+	claimRest, maxClaimRest = 250 * time.Millisecond, time.Second
 )
 
 // Claim takes due records of an index, one for each turn of the loop, and waits while there are none. It moves a record's time to the end
@@ -44,7 +45,7 @@ const (
 // Each version is claimed at most once, by all callers together. Finish with a write that is conditional on the returned version, and that
 // deletes the record or takes it out of the selection. A record that is not finished is due again after its lease, by the clocks of the
 // callers. Claims are drawn at random from the oldest 32 to 1,000 due records, so there is no strict order. A waiting caller looks for
-// records about four times a second.
+// records one to four times a second.
 //
 // Once the client has reached a node, Claim outlasts outages. It ends only with an error, such as that of ctx, which is the last element.
 // Errors: *Error; ErrInvalid if the field after Equal is no time; those of QueryPage and of Patch.
@@ -89,7 +90,8 @@ func (d *dispatcher) next(ctx context.Context) (Item, error) {
 			return Item{}, err
 		case err != nil || rests: // if a claim with an unknown outcome has succeeded, its lease expires
 			d.drawn = nil
-			d.c.sleep(ctx, claimRest/2+rand.N(claimRest), nil)
+			rest := min(claimRest*time.Duration(d.size)/minClaimPage, maxClaimRest)
+			d.c.sleep(ctx, rest/2+rand.N(rest), nil)
 		}
 	}
 	return Item{}, &Error{Op: opClaim, Err: d.c.whyStopped(ctx)}

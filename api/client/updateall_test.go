@@ -111,6 +111,35 @@ func TestUpdateAllContinuesAfterAnyCommit(t *testing.T) {
 	}
 }
 
+func TestUpdateAllOutlastsAnOutageAfterALongRun(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		node, c := nodeWithRecords(t, 2000)
+		var outageEnds time.Time
+		commits := 0
+		node.Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path != api.PathTxn {
+				return false
+			}
+			if commits++; commits == 18 {
+				outageEnds = time.Now().Add(30 * time.Second)
+			}
+			if time.Now().Before(outageEnds) {
+				clienttest.WriteProblem(w, r, api.ErrUnavailable)
+				return true
+			}
+			return false
+		})
+		_, err := c.UpdateAll(t.Context(), raiseOptions, func(item client.Item) (any, error) {
+			time.Sleep(50 * time.Millisecond)
+			return raise(item)
+		})
+		if err != nil || outageEnds.IsZero() {
+			t.Error(err, commits)
+		}
+		wantRaised(t, c, 2000, 1)
+	})
+}
+
 // The patch makes each record a misfit of the filter. A commit within a long page succeeds, but its response is lost.
 func TestUpdateAllDoesNotStopAtItsOwnMisfits(t *testing.T) {
 	for _, on := range []api.OnMisfits{api.MisfitsFail, api.MisfitsReport} {

@@ -1,9 +1,10 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/api"
@@ -14,10 +15,11 @@ const maxUpdated = 100
 
 // updater is one call of UpdateAll. Each of its steps reads a page, and commits its changes.
 type updater struct {
-	c    *Client
-	opts *UpdateAllOptions
-	fn   func(Item) (any, error)
-	rest *rester
+	c      *Client
+	opts   *UpdateAllOptions
+	fn     func(Item) (any, error)
+	rest   *rester
+	report func() // calls UpdateAllOptions.Progress
 
 	first  updateProgress // at the start of the call
 	at     updateProgress // as far as this call knows
@@ -28,6 +30,8 @@ type updater struct {
 	journal   string
 	isJournal bool
 
+	setbacks  int           // in a row
+	served    time.Time     // when a step last ended without an outage
 	size      int           // of the next page
 	contended string        // the record to reserve in the next step, because it was alone in a transaction that lost; "" for none
 	prepared  time.Duration // how long the last step took before it committed, without its waits
@@ -54,29 +58,35 @@ func asSetback(err error) error {
 }
 
 func (u *updater) run(ctx context.Context) error {
-	report := u.newReporter(ctx)
-	served := time.Now()
-	for setbacks := 0; !u.at.Complete; {
-		err := u.step(ctx, setbacks > 0)
+	u.report = u.newReporter(ctx)
+	u.served = time.Now()
+	for !u.at.Complete {
+		err := u.step(ctx)
 		s, isSetback := errors.AsType[setback](err)
-		if !s.isOutage {
-			served = time.Now()
-		}
 		switch {
 		case err == nil:
-			setbacks = 0
-			report()
+			u.advanced()
+			continue
 		case !isSetback:
 			return err
-		case time.Since(served) > maxPending:
+		case !s.isOutage:
+			u.served = time.Now()
+		case time.Since(u.served) > maxPending:
 			return s.error
-		case !pauseAfterConflict(ctx, setbacks+1):
+		}
+		u.setbacks++
+		if !pauseAfterConflict(ctx, u.setbacks) {
 			return withCause(s.error, u.c.whyStopped(ctx))
-		default:
-			setbacks++
 		}
 	}
 	return nil
+}
+
+// advanced is called after each page that has met no setback.
+func (u *updater) advanced() {
+	u.setbacks = 0
+	u.served = time.Now()
+	u.report()
 }
 
 // failed returns an error of the updater itself. Earlier transactions may have committed, so it has no outcome.
@@ -86,11 +96,11 @@ func (u *updater) failed(key string, err error) error {
 
 // step changes the next records. After a setback, it first finds out where the change stands: the last commit may have succeeded after
 // all, or another runner has gone on.
-func (u *updater) step(ctx context.Context, afterSetback bool) error {
+func (u *updater) step(ctx context.Context) error {
 	done := u.rest.await(ctx)
 	u.busy = 0
 	defer func() { done(u.busy) }()
-	if afterSetback {
+	if u.setbacks > 0 {
 		if err := u.load(ctx); err != nil || u.at.Complete {
 			return asSetback(err)
 		}
@@ -99,18 +109,54 @@ func (u *updater) step(ctx context.Context, afterSetback bool) error {
 	if held != "" {
 		defer u.c.release(ctx, held)
 	}
-	began := time.Now()
-	page, err := u.read(ctx)
-	u.busy = time.Since(began)
-	if err != nil {
-		return asSetback(err)
+	page, err := u.preparePage(ctx)
+	for err == nil && page.isLong() {
+		page, err = u.writeAhead(ctx, page)
 	}
-	changes, err := u.prepare(ctx, &page)
-	if err != nil {
+	if err != nil || page == nil {
 		return err
 	}
+	return u.write(ctx, &page.listedPage, page.changes, held)
+}
+
+// preparedPage is a page with the changes for its records.
+type preparedPage struct {
+	listedPage
+	changes []recordChange
+}
+
+func (p *preparedPage) isLong() bool { return p != nil && len(p.changes) > maxUpdated && p.next != "" }
+
+func (u *updater) preparePage(ctx context.Context) (_ *preparedPage, err error) {
+	var page preparedPage
+	began := time.Now()
+	page.listedPage, err = u.read(ctx)
+	u.busy = time.Since(began)
+	if err != nil {
+		return nil, asSetback(err)
+	}
+	page.changes, err = u.prepare(ctx, &page.listedPage)
 	u.prepared = time.Since(began)
-	return u.write(ctx, &page, changes, held)
+	return &page, err
+}
+
+// writeAhead writes a long page, and meanwhile prepares the next one, which saves a tenth of the time. It returns that page, unless other
+// clients have appeared.
+func (u *updater) writeAhead(ctx context.Context, page *preparedPage) (*preparedPage, error) {
+	reader := *u // write changes u
+	reader.cursor = page.next
+	reader.size = min(2*u.size, api.MaxListLimit)
+	var writing sync.WaitGroup
+	var writeErr error
+	writing.Go(func() { writeErr = u.write(ctx, &page.listedPage, page.changes, "") })
+	defer writing.Wait() // the function may panic
+	next, err := reader.preparePage(ctx)
+	writing.Wait()
+	if writeErr != nil || err != nil || u.at.isInPage() || u.c.hasOtherClients() {
+		return nil, cmp.Or(writeErr, err)
+	}
+	u.advanced()
+	return next, nil
 }
 
 // reserveContended keeps the writers of a hot key from winning every race.
@@ -141,84 +187,4 @@ func (u *updater) read(ctx context.Context) (listedPage, error) {
 
 func (u *updater) failsAtMisfits() bool {
 	return u.opts.OnMisfits != api.MisfitsReport && !u.at.isInPage()
-}
-
-// write commits the changes of a page, and goes on to the next. If the page needs several transactions, it stops early for other clients.
-//
-// Of 64 partitions, 100 neighboring keys lie in about 50, and 100 of 1,000 that are sorted by partition in about 7. That saves the nodes
-// two fifths of their work.
-func (u *updater) write(ctx context.Context, page *listedPage, changes []recordChange, held reservation) error {
-	if len(changes) > maxUpdated {
-		slices.SortFunc(changes, func(a, b recordChange) int { return a.place.compare(b.place) })
-	}
-	for ; len(changes) > maxUpdated; changes = changes[maxUpdated:] {
-		part := changes[:maxUpdated]
-		if err := u.commit(ctx, part, u.at.afterPart(page, part), held); err != nil {
-			return u.handleFailure(err, part, len(page.items))
-		}
-		u.cursor = ""
-		if u.c.hasOtherClients() {
-			return nil
-		}
-	}
-	next := u.at.afterPage(page, len(changes))
-	endsLongPage := u.at.isInPage() && !next.isInPage()
-	if len(page.items) > 0 || next.Complete {
-		if err := u.commit(ctx, changes, next, held); err != nil {
-			return u.handleFailure(err, changes, len(page.items))
-		}
-	}
-	u.at = next
-	u.cursor = page.next
-	if endsLongPage { // the cursor may have its bound
-		u.cursor = ""
-	}
-	u.size = min(2*u.size, api.MaxListLimit)
-	return nil
-}
-
-// commit needs no idempotency key: of all transactions that start from the same progress, only one can commit.
-func (u *updater) commit(ctx context.Context, changes []recordChange, next updateProgress, held reservation) error {
-	if u.opts.DryRun {
-		u.at = next
-		return nil
-	}
-	t := &Txn{reservation: held}
-	for _, c := range changes {
-		t.IfVersion(c.place.key, c.version).then(c.op)
-	}
-	if u.stored == nil {
-		t.IfAbsent(u.opts.ProgressKey)
-	} else {
-		t.IfValue(u.opts.ProgressKey, u.stored)
-	}
-	value := next.encode()
-	t.PutAs(u.opts.ProgressKey, api.TypeJSON, value)
-	began := time.Now()
-	_, err := u.c.do(ctx, u.c.space.txn(t).call(ctx, opUpdateAll).asBulk())
-	u.busy = max(u.busy, time.Since(began))
-	if err == nil {
-		u.at = next
-		u.stored = value
-	}
-	return err
-}
-
-// handleFailure returns the error for changes that were not committed, and prepares the next step. read is the length of their page.
-func (u *updater) handleFailure(err error, changes []recordChange, read int) error {
-	refused, _ := errors.AsType[*api.TxnFailedError](err)
-	if refused != nil && len(refused.Failed) > 0 && refused.Failed[0].In != api.SectionIf {
-		return u.failed(string(refused.Failed[0].Key), refused)
-	}
-	conflict := refused != nil || errors.Is(err, ErrConflict)
-	switch {
-	case len(changes) == 1 && conflict:
-		u.contended = changes[0].place.key
-	case len(changes) == 1 && errors.Is(err, ErrTooLarge):
-		return u.failed(changes[0].place.key, err)
-	case !conflict && (len(changes) == 0 || !errors.Is(err, ErrTooLarge)):
-		return asSetback(err)
-	}
-	u.size = max(min(read, maxUpdated)/2, 1)
-	return setback{error: err}
 }

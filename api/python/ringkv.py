@@ -6940,8 +6940,9 @@ class _Query:
 # doubles after a loss, and otherwise shrinks by an eighth.
 _SHORTEST_CLAIM_PAGE = 32
 _CLAIMS_OF_PAGE = 10  # Others claim from the same page, so it soon becomes stale. It serves for at most so many claims.
-_CLAIM_PAGE_LIFE = 0.25  # It also serves for at most so many seconds.
+_CLAIM_PAGE_LIFE = 1.0  # It also serves for at most so many seconds.
 _CLAIM_REST = 0.25  # A dispatcher that has found too little work rests for so many seconds on average.
+_LONGEST_CLAIM_REST = 1.0  # The rest grows with the page, because losses on short pages mean that there are more dispatchers than jobs.
 
 
 class _ClaimClient(_IndexClient, Protocol):
@@ -6989,7 +6990,8 @@ class _Dispatcher:
 
     def _give_up_page(self, rests: bool) -> None:
         self._drawn = []
-        self.rest = random.uniform(0.5, 1.5) * _CLAIM_REST if rests else 0.0
+        mean = min(_CLAIM_REST * self._size / _SHORTEST_CLAIM_PAGE, _LONGEST_CLAIM_REST)
+        self.rest = random.uniform(0.5, 1.5) * mean if rests else 0.0
 
     def _draw_and_take(self, timeout: Optional[Seconds]) -> Optional[Item]:
         if not self._drawn or time.monotonic() - self._drawn_at > _CLAIM_PAGE_LIFE:
@@ -7237,7 +7239,7 @@ class _IndexCalls:
 
         Each version is claimed at most once, by all callers together. Finish with a write that has if_version=item.version, and that
         deletes the record or takes it out of the selection. An unfinished record is due again after its lease, by the callers' clocks.
-        Claims are drawn at random from the oldest 32 to 1,000 due records. A waiting caller looks about four times a second.
+        Claims are drawn at random from the oldest 32 to 1,000 due records. A waiting caller looks one to four times a second.
 
         Once the client has reached the cluster, the loop outlasts outages. It ends when the client is closed, and raises the errors of
         query and patch that no retry can fix. Each thread needs a loop of its own.
@@ -7753,10 +7755,11 @@ class _UpdateProgress(NamedTuple):
     def encode(self) -> bytes:
         keys = {"after_b64": self.after, "until_b64": self.until, "last_b64": self.last}
         given = {name: base64.b64encode(key).decode() for name, key in keys.items() if key}
-        members: Dict[str, object] = {"update_all": self.change, **given}
-        members.update(passed=self.passed, changed=self.changed, complete=self.complete)
+        counts = {"passed": self.passed, "changed": self.changed, "complete": self.complete}
+        members: Dict[str, object] = {"update_all": self.change, **given, **counts}
         if self.misfits:
-            members["misfits"] = {"count": self.misfits, **_json_field("key", self.misfit, "key")}
+            misfits: Dict[str, object] = {"count": self.misfits, **_json_field("key", self.misfit, "key")}
+            members["misfits"] = misfits
         return json.dumps(members, separators=(",", ":")).encode()
 
 

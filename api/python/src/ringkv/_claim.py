@@ -25,8 +25,9 @@ from ._values import Item
 # doubles after a loss, and otherwise shrinks by an eighth.
 _SHORTEST_CLAIM_PAGE = 32
 _CLAIMS_OF_PAGE = 10  # Others claim from the same page, so it soon becomes stale. It serves for at most so many claims.
-_CLAIM_PAGE_LIFE = 0.25  # It also serves for at most so many seconds.
+_CLAIM_PAGE_LIFE = 1.0  # It also serves for at most so many seconds.
 _CLAIM_REST = 0.25  # A dispatcher that has found too little work rests for so many seconds on average.
+_LONGEST_CLAIM_REST = 1.0  # The rest grows with the page, because losses on short pages mean that there are more dispatchers than jobs.
 
 
 class _ClaimClient(_IndexClient, Protocol):
@@ -74,7 +75,8 @@ class _Dispatcher:
 
     def _give_up_page(self, rests: bool) -> None:
         self._drawn = []
-        self.rest = random.uniform(0.5, 1.5) * _CLAIM_REST if rests else 0.0
+        mean = min(_CLAIM_REST * self._size / _SHORTEST_CLAIM_PAGE, _LONGEST_CLAIM_REST)
+        self.rest = random.uniform(0.5, 1.5) * mean if rests else 0.0
 
     def _draw_and_take(self, timeout: Optional[Seconds]) -> Optional[Item]:
         if not self._drawn or time.monotonic() - self._drawn_at > _CLAIM_PAGE_LIFE:

@@ -104,7 +104,7 @@ class _IndexCalls:
 
         Each version is claimed at most once, by all callers together. Finish with a write that has if_version=item.version, and that
         deletes the record or takes it out of the selection. An unfinished record is due again after its lease, by the callers' clocks.
-        Claims are drawn at random from the oldest 32 to 1,000 due records. A waiting caller looks about four times a second.
+        Claims are drawn at random from the oldest 32 to 1,000 due records. A waiting caller looks one to four times a second.
 
         Once the client has reached the cluster, the loop outlasts outages. It ends when the client is closed, and raises the errors of
         query and patch that no retry can fix. Each thread needs a loop of its own.

@@ -73,10 +73,11 @@ class _UpdateProgress(NamedTuple):
     def encode(self) -> bytes:
         keys = {"after_b64": self.after, "until_b64": self.until, "last_b64": self.last}
         given = {name: base64.b64encode(key).decode() for name, key in keys.items() if key}
-        members: Dict[str, object] = {"update_all": self.change, **given}
-        members.update(passed=self.passed, changed=self.changed, complete=self.complete)
+        counts = {"passed": self.passed, "changed": self.changed, "complete": self.complete}
+        members: Dict[str, object] = {"update_all": self.change, **given, **counts}
         if self.misfits:
-            members["misfits"] = {"count": self.misfits, **_json_field("key", self.misfit, "key")}
+            misfits: Dict[str, object] = {"count": self.misfits, **_json_field("key", self.misfit, "key")}
+            members["misfits"] = misfits
         return json.dumps(members, separators=(",", ":")).encode()
 
 
