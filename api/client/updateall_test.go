@@ -52,7 +52,7 @@ func wantRaised(t *testing.T, c *client.Client, count, n int) {
 
 func TestUpdateAllRunsOnce(t *testing.T) {
 	testnet.Virtual(t, func(t *testing.T) {
-		_, c := nodeWithRecords(t, 1000)
+		_, c := nodeWithRecords(t, 4000)
 		var keys []string
 		var reports []client.UpdateAllStatus
 		opts := raiseOptions
@@ -62,18 +62,18 @@ func TestUpdateAllRunsOnce(t *testing.T) {
 			time.Sleep(time.Millisecond)
 			return raise(item)
 		})
-		if status != (client.UpdateAllStatus{Changed: 1000}) || err != nil || len(keys) != 1000 || !slices.IsSorted(keys) {
+		if status != (client.UpdateAllStatus{Changed: 4000}) || err != nil || len(keys) != 4000 || !slices.IsSorted(keys) {
 			t.Errorf("%+v, %v, after %d calls", status, err, len(keys))
 		}
 		first := reports[0]
-		if first.Changed != 100 || first.Left != 900 || first.TimeLeft.Round(time.Second/10) != 900*time.Millisecond || reports[len(reports)-1] != status {
+		if first.Changed != 100 || first.Left != 3900 || first.TimeLeft.Round(time.Second/10) != 3900*time.Millisecond || reports[len(reports)-1] != status {
 			t.Errorf("the progress is %+v", reports)
 		}
 		status, err = c.UpdateAll(t.Context(), raiseOptions, raise)
-		if status != (client.UpdateAllStatus{Earlier: 1000, WasComplete: true}) || err != nil {
+		if status != (client.UpdateAllStatus{Earlier: 4000, WasComplete: true}) || err != nil {
 			t.Errorf("again: %+v, %v", status, err)
 		}
-		wantRaised(t, c, 1000, 1)
+		wantRaised(t, c, 4000, 1)
 	})
 }
 

@@ -10,8 +10,12 @@ import (
 	"github.com/ringkv/ringkv/api"
 )
 
-// maxUpdated is the number of records that one transaction changes at most.
-const maxUpdated = 100
+const (
+	// maxUpdated is the number of records that one transaction changes at most.
+	maxUpdated = 100
+	// longestPage is the number of records that an updater reads at most before it commits. It takes several requests.
+	longestPage = 4 * api.MaxListLimit
+)
 
 // updater is one call of UpdateAll. Each of its steps reads a page, and commits its changes.
 type updater struct {
@@ -145,7 +149,7 @@ func (u *updater) preparePage(ctx context.Context) (_ *preparedPage, err error) 
 func (u *updater) writeAhead(ctx context.Context, page *preparedPage) (*preparedPage, error) {
 	reader := *u // write changes u
 	reader.cursor = page.next
-	reader.size = min(2*u.size, api.MaxListLimit)
+	reader.size = min(2*u.size, longestPage)
 	var writing sync.WaitGroup
 	var writeErr error
 	writing.Go(func() { writeErr = u.write(ctx, &page.listedPage, page.changes, "") })
@@ -177,12 +181,23 @@ func (u *updater) read(ctx context.Context) (listedPage, error) {
 		u.size = min(u.size, maxUpdated)
 	}
 	list := ListOptions{
-		Prefix: u.opts.Prefix, Start: boundAfter(u.at.After), End: boundAfter(u.at.Until), PageSize: u.size, Where: u.opts.Where, isBulk: true,
+		Prefix: u.opts.Prefix, Start: boundAfter(u.at.After), End: boundAfter(u.at.Until), Where: u.opts.Where,
+		PageSize: api.MaxListLimit, isBulk: true,
 	}
 	if len(list.Where) > 0 && u.failsAtMisfits() {
 		list.OnMisfits = api.MisfitsFail
 	}
-	return u.c.listPage(ctx, &list, 0, u.cursor)
+	page := listedPage{next: u.cursor}
+	for left := u.size; left > 0; left -= api.MaxListLimit {
+		part, err := u.c.listPage(ctx, &list, left, page.next)
+		page.items = append(page.items, part.items...)
+		page.misfits.Add(part.misfits)
+		page.next = part.next
+		if err != nil || page.next == "" {
+			return page, err
+		}
+	}
+	return page, nil
 }
 
 func (u *updater) failsAtMisfits() bool {

@@ -11,8 +11,8 @@ import (
 
 // write commits the changes of a page, and goes on to the next. If the page needs several transactions, it stops early for other clients.
 //
-// Of 64 partitions, 100 neighboring keys lie in about 50, and 100 of 1,000 that are sorted by partition in about 7. That saves the nodes
-// two fifths of their work.
+// Of 64 partitions, 100 neighboring keys lie in about 50, and 100 of 4,000 that are sorted by partition in about 3. That saves the nodes
+// nearly half of their work.
 func (u *updater) write(ctx context.Context, page *listedPage, changes []recordChange, held reservation) error {
 	if len(changes) > maxUpdated {
 		slices.SortFunc(changes, func(a, b recordChange) int { return a.place.compare(b.place) })
@@ -39,7 +39,7 @@ func (u *updater) write(ctx context.Context, page *listedPage, changes []recordC
 	if endsLongPage { // the cursor may have its bound
 		u.cursor = ""
 	}
-	u.size = min(2*u.size, api.MaxListLimit)
+	u.size = min(2*u.size, longestPage)
 	return nil
 }
 

@@ -73,7 +73,7 @@ func (cfg *config) bulkRound(ctx context.Context, t *table, s ringkvShop) error 
 				return err
 			}
 		}
-		for _, job := range []bulkJob{backfill(shipmentPrefix), importShipments(fmt.Sprintf("new-%d/", i)), deleteShipments(old)} {
+		for _, job := range []bulkJob{backfill(shipmentPrefix), importShipments(fmt.Sprintf("new-%d/", i)), deleteInParts(old)} {
 			if err := cfg.measureBeside(ctx, t, s, n, job); err != nil {
 				return fmt.Errorf("%s beside %d callers: %w", job.what, n, err)
 			}

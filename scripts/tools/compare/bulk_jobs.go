@@ -51,6 +51,21 @@ func deleteShipments(prefix string) bulkJob {
 	return bulkJob{"beside-delete", "delete of a prefix", run, client.TotalsOptions{Prefix: prefix}, 0}
 }
 
+// deleteInParts is deleteShipments for one prefix of 10,000 keys after the other. A delete lists all its keys first, so a short measurement
+// would otherwise see only that listing.
+func deleteInParts(prefix string) bulkJob {
+	job := deleteShipments(prefix)
+	job.run = func(ctx context.Context, c *client.Client) (deleted int, err error) {
+		for part := 0; deleted < bulkRecords && err == nil; part++ {
+			var n int
+			n, err = c.DeletePrefix(ctx, fmt.Sprintf("%s%03d", prefix, part))
+			deleted += n
+		}
+		return deleted, err
+	}
+	return job
+}
+
 func (j *bulkJob) check(ctx context.Context, c *client.Client) error {
 	found, err := c.Totals(ctx, j.total)
 	var count int64
