@@ -34,8 +34,10 @@ func TestResponsesToBulkWorkTellOfOtherClients(t *testing.T) {
 				t.Fatalf("at first: %d %v", w.Code, w.Header())
 			}
 			time.Sleep(900 * time.Millisecond)
-			if began := time.Now(); tells(bulk) != tc.counts || tells(bulk) != tc.counts || time.Since(began) > 0 {
-				t.Errorf("want %t without a delay", tc.counts)
+			for range 2 {
+				if began := time.Now(); tells(bulk) != tc.counts || time.Since(began) > 0 {
+					t.Errorf("want %t without a delay", tc.counts)
+				}
 			}
 			time.Sleep(100 * time.Millisecond)
 			if tells(bulk) {

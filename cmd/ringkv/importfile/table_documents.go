@@ -41,19 +41,24 @@ func (r *Reader) documentRow(t *table, row *Row, cells []string) (skip bool, err
 	case !r.AsData && t.looksLikeHeader(cells):
 		return false, errors.New("this looks like the header of another table: import each table by itself. " + asDataAdvice)
 	}
-	if row.Err = t.checkCells(cells); row.Err != nil {
-		return false, nil
+	row.Err = r.fillDocument(t, row, cells)
+	return false, nil
+}
+
+// fillDocument sets the item of a row from its cells, or returns why the row is bad.
+func (r *Reader) fillDocument(t *table, row *Row, cells []string) error {
+	if err := t.checkCells(cells); err != nil {
+		return err
 	}
 	key := cells[t.key]
 	if !r.AsData && isTotalLabel(key) {
-		row.Err = fmt.Errorf("the key %q looks like a row of sums, which totals would count again: remove the row. %s", key, asDataAdvice)
-		return false, nil
+		return fmt.Errorf("the key %q looks like a row of sums, which totals would count again: remove the row. %s", key, asDataAdvice)
 	}
 	if strings.TrimSpace(key) != key {
 		r.noteLine(row.Line, "the key begins or ends with a space, which is imported too")
 	}
 	row.Item = client.Item{Key: key, Value: t.document(cells), ContentType: api.TypeJSON}
-	return false, nil
+	return nil
 }
 
 // isTotalLabel reports whether a cell has the label that a spreadsheet gives a row of sums.
