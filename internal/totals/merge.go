@@ -73,7 +73,7 @@ func nextCount(d *codec.Decoder) int64 { return int64(d.UpTo(math.MaxInt64)) }
 func nextValue(d *codec.Decoder, typ fieldindex.Type) (v value, field []byte) {
 	v = d.Bytes()
 	field, _, ok := v.split(typ)
-	if !ok || fieldindex.IsUnfit(field) {
+	if !ok || len(field) == 1 && !fieldindex.IsNull(field) { // it is unfit, or has an unknown tag
 		d.Fail(ErrMalformed)
 		return nil, nil
 	}
