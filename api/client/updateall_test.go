@@ -92,7 +92,8 @@ func TestUpdateAllContinuesAfterAnyCommit(t *testing.T) {
 				if r.URL.Path != api.PathTxn {
 					return false
 				}
-				if commits++; commits != fatal {
+				commits++
+				if commits != fatal {
 					return false
 				}
 				node.Answer(httptest.NewRecorder(), r)
@@ -120,7 +121,8 @@ func TestUpdateAllOutlastsAnOutageAfterALongRun(t *testing.T) {
 			if r.URL.Path != api.PathTxn {
 				return false
 			}
-			if commits++; commits == 18 {
+			commits++
+			if commits == 18 {
 				outageEnds = time.Now().Add(30 * time.Second)
 			}
 			if time.Now().Before(outageEnds) {
@@ -159,7 +161,8 @@ func TestUpdateAllDoesNotStopAtItsOwnMisfits(t *testing.T) {
 				if r.URL.Path != api.PathTxn {
 					return false
 				}
-				if commits++; commits != 2 {
+				commits++
+				if commits != 2 {
 					return false
 				}
 				node.Answer(httptest.NewRecorder(), r)
