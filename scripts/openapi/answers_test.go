@@ -28,6 +28,9 @@ type exchange struct {
 	status    int
 }
 
+// lateGroup is the report of a group that nobody has created. The nodes delete such a report once it is older than max_lag_ms or 15 s.
+const lateGroup = `{"lag_ms":90000,"max_lag_ms":60000,"stopped":1}`
+
 // exchanges run in order. A GET is repeated as HEAD if the document has that.
 var exchanges = []exchange{
 	{operation: "PUT /v1/kv/{key}", target: "/v1/kv/a/1?ttl=1h", body: "1", status: 201},
@@ -130,7 +133,7 @@ var exchanges = []exchange{
 	{operation: "DELETE /v1/admin/archives/{name}", target: "/v1/admin/archives/default", status: 204},
 	{operation: "DELETE /v1/admin/archives/{name}", target: "/v1/admin/archives/default", status: 404},
 	{operation: "GET /v1/consumer-groups", target: "/v1/consumer-groups", status: 200},
-	{operation: "PUT /v1/consumer-groups", target: "/v1/consumer-groups?positions=at/", body: `{"lag_ms":9,"max_lag_ms":1,"stopped":1}`, status: 204},
+	{operation: "PUT /v1/consumer-groups", target: "/v1/consumer-groups?positions=at/", body: lateGroup, status: 204},
 	{operation: "PUT /v1/consumer-groups", target: "/v1/consumer-groups?positions=at/", body: `{"lag_ms":0}`, status: 400},
 	{operation: "GET /v1/cluster/health", status: 200},
 	{operation: "DELETE /v1/consumer-groups", target: "/v1/consumer-groups?positions=at/", status: 204},
