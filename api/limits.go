@@ -76,6 +76,9 @@ const (
 	// the last second. Listings and totals do not count.
 	HeaderOtherClients = "Ringkv-Other-Clients"
 
+	// HeaderIndex, in the response to a query, tells its index from earlier and later ones with the same name. The value is opaque.
+	HeaderIndex = "Ringkv-Index"
+
 	// HeaderTraceParent names the caller's trace, as in W3C Trace Context. A node logs it if the request is slow, unless it is malformed.
 	HeaderTraceParent = "Traceparent"
 

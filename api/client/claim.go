@@ -71,7 +71,9 @@ type dispatcher struct {
 	index string
 	equal []any
 	lease time.Duration
-	field []string // the steps to the time; nil until the index is known
+
+	indexID string   // of the last page
+	field   []string // the steps to the time in that index; nil until they are known
 
 	size    int    // of the next page
 	drawn   []Item // from the last page, and not yet tried
@@ -128,13 +130,26 @@ func (d *dispatcher) draw(ctx context.Context) (err error) {
 		}
 	}
 	size := d.size
-	page, cursor, err := d.c.QueryPage(ctx, d.index, QueryOptions{Equal: d.equal, End: time.Now(), KeysOnly: true, PageSize: size})
-	rand.Shuffle(len(page), func(i, j int) { page[i], page[j] = page[j], page[i] })
-	d.drawn = page[:min(len(page), claimsOfPage)]
+	page, err := d.query(ctx, &QueryOptions{Equal: d.equal, End: time.Now(), KeysOnly: true, PageSize: size})
+	d.c.reportMisfits(page.misfits)
+	due := page.items
+	rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
+	d.drawn = due[:min(len(due), claimsOfPage)]
 	d.drawnAt = time.Now()
-	d.short = cursor == ""
+	d.short = page.next == ""
 	d.size = max(size-size/8, minClaimPage)
 	return err
+}
+
+// query reads a page. If the name stands for another index than before, it forgets the field and returns no records.
+func (d *dispatcher) query(ctx context.Context, opts *QueryOptions) (listedPage, error) {
+	page, err := d.c.queryPage(ctx, d.index, opts)
+	if page.indexID != "" && page.indexID != d.indexID {
+		d.indexID = page.indexID
+		d.field = nil
+		page.items = nil
+	}
+	return page, err
 }
 
 // patch returns the patch that begins a lease now. Python 3.9 parses a fraction only if it has three or six digits.
@@ -151,7 +166,7 @@ func (d *dispatcher) patch() any {
 func (d *dispatcher) findField(ctx context.Context) (_ []string, err error) {
 	ctx, o := d.c.observe(ctx, opClaim, "")
 	defer o.end(&err)
-	if _, err := d.c.queryPage(ctx, d.index, &QueryOptions{KeysOnly: true, Limit: 1}); err != nil {
+	if _, err := d.query(ctx, &QueryOptions{KeysOnly: true, Limit: 1}); err != nil {
 		return nil, err
 	}
 	list, err := d.c.allIndexes(ctx, opClaim)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net/http"
 	"strings"
 	"testing"
@@ -92,6 +93,35 @@ func TestClaimSkipsRecordsThatChangedAfterItsPage(t *testing.T) {
 		}
 		if claims != 1 {
 			t.Errorf("%d claims", claims)
+		}
+	})
+}
+
+func TestClaimFollowsAnIndexThatIsCreatedAgain(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		_, c := nodeAndClient(t, client.Config{})
+		const past = "2000-01-01T00:00:00Z"
+		replaceIndex := func(field api.IndexField) {
+			if err := c.DropIndex(t.Context(), "due"); err != nil && !errors.Is(err, client.ErrIndexNotFound) {
+				t.Fatal(err)
+			}
+			mustCreateIndex(t, c, api.Index{Name: "due", Prefix: "jobs/", Fields: []api.IndexField{field}})
+			mustPut(t, c, "jobs/1", fmt.Sprintf(`{"old":%q,"new":%[1]q}`, past))
+		}
+		next, stop := iter.Pull2(c.Claim(t.Context(), "due", client.ClaimOptions{}))
+		defer stop()
+		for _, names := range [][2]string{{"old", "new"}, {"new", "old"}} {
+			replaceIndex(api.IndexField{Field: "/" + names[0], Type: "time"})
+			item, err, _ := next()
+			var job map[string]string
+			if err = errors.Join(err, item.JSON(&job)); err != nil || job[names[0]] == past || job[names[1]] != past {
+				t.Fatalf("a claim by the field %s has returned %s: %v", names[0], item.Value, err)
+			}
+		}
+		replaceIndex(api.IndexField{Field: "/old", Type: "text"})
+		mustPut(t, c, "jobs/1", `{"old":"1"}`)
+		if item, err, _ := next(); !errors.Is(err, client.ErrInvalid) {
+			t.Errorf("a claim by a text has returned %s: %v", item.Value, err)
 		}
 	})
 }

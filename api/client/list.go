@@ -101,6 +101,7 @@ type listedPage struct {
 	items   []Item
 	next    string // the cursor of the next page; "" after the last one
 	misfits api.Misfits
+	indexID string // of a query; "" from a node of 0.9.0
 }
 
 // listPage reads the page at cursor. left is the number of items still wanted, 0 or less for all. It is one call for the hook.
@@ -170,7 +171,7 @@ func (o *ListOptions) listed(page *api.ListPage, space keySpace) (listedPage, er
 			return strings.Compare(a.Key, b.Key)
 		})
 	}
-	return listedPage{items, page.NextCursor, space.misfits(page.Misfits)}, nil
+	return listedPage{items: items, next: page.NextCursor, misfits: space.misfits(page.Misfits)}, nil
 }
 
 // item converts an item of the HTTP API. The result shares its value.

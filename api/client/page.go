@@ -16,11 +16,16 @@ type itemPage struct {
 	api.ListPage
 	Prefix    string `json:"prefix"`
 	PrefixB64 string `json:"prefix_b64"`
+	indexID   string // from api.HeaderIndex
 }
 
 // fetchPage is fetch for a page.
 func fetchPage(ctx context.Context, c *Client, cl *call) (itemPage, error) {
-	return fetchWith(ctx, c, cl, decodePage)
+	return fetchWith(ctx, c, cl, func(resp *response) (itemPage, error) {
+		page, err := decodePage(resp.body)
+		page.indexID = resp.index
+		return page, err
+	})
 }
 
 // decodePage returns what json.Unmarshal would. It tries scanPage first, which needs less than half the CPU time. Pages with folders,

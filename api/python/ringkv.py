@@ -6517,9 +6517,9 @@ def _send_to_indexes(client: _Requester, request: _Request, timeout: Optional[Se
     return client._send(request, timeout)
 
 
-def _request_page(client: _Requester, op: str, stored: str, members: Dict[str, str], timeout: Optional[Seconds]) -> Any:
-    """Queries the index with this stored name, and returns its page. The members are JSON text. It listens as _send_to_indexes does."""
-    return _post_selection(client, _Request(op, "POST", f"{_INDEXES}/{stored}/query", timed=True, slow=True), members, timeout).json()
+def _request_page(client: _Requester, op: str, stored: str, members: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
+    """Asks the index with this stored name for a page. The members are JSON text. It listens as _send_to_indexes does."""
+    return _post_selection(client, _Request(op, "POST", f"{_INDEXES}/{stored}/query", timed=True, slow=True), members, timeout)
 
 
 def _drop_index(client: _Requester, name: str, timeout: Optional[Seconds]) -> None:
@@ -6873,6 +6873,7 @@ class _Query:
         self._flags = {member: "true" for member, is_set in flags.items() if is_set}
         self._filter = _filter_members(where, on_misfits)
         self._stored_name = ""  # The first page sets it.
+        self.index_id = ""  # Each page sets it, unless it comes from a node of 0.9.0.
         self._cursor = cursor or None
         self._returned = None if misfits else _ReturnedKeys()  # Misfits come in the order of their keys, so none can recur.
         self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
@@ -6905,18 +6906,23 @@ class _Query:
 
     def _first_page(self, members: Dict[str, str], deadline: float) -> Any:
         def request(stored: str, selection: Dict[str, str]) -> Any:
-            return _request_page(self._client, self._op, stored, {**members, **selection, **self._flags}, deadline - time.monotonic())
+            return self._page(stored, {**members, **selection, **self._flags}, deadline)
 
         self._stored_name, page = self._range.ask(request, deadline)
         return page
 
     def _later_page(self, members: Dict[str, str], deadline: float) -> Any:
         try:
-            return _request_page(self._client, self._op, self._stored_name, members, deadline - time.monotonic())
+            return self._page(self._stored_name, members, deadline)
         except InvalidRequestError as e:
             if e._where == "/cursor":  # The caller has not given this cursor.
                 raise IndexNotFoundError(f"{self._op}: the index was dropped during the query") from None
             raise
+
+    def _page(self, stored: str, members: Dict[str, str], deadline: float) -> Any:
+        answer = _request_page(self._client, self._op, stored, members, deadline - time.monotonic())
+        self.index_id = answer.headers.get("Ringkv-Index", "")
+        return answer.json()
 
     def _new_items(self, page: Any) -> List[Item]:
         """Returns the items that the query has not returned before. A record that moves forward in the index is met again."""
@@ -6964,7 +6970,8 @@ class _Dispatcher:
         self._equal = list(equal)
         self._lease = timedelta(seconds=_seconds(lease))
         self._closings = client._closings.count
-        self._steps: List[str] = []  # These names lead to the time in a record.
+        self._index_id = ""  # The last page came from this index.
+        self._steps: List[str] = []  # These names lead to its time in a record.
         self._size = _SHORTEST_CLAIM_PAGE  # The next page has this size.
         self._drawn: List[Item] = []  # These records of the last page have not been tried.
         self._drawn_at = 0.0
@@ -7014,18 +7021,27 @@ class _Dispatcher:
             self._find_field(timeout)
         now = datetime.now(timezone.utc)
         query = _Query(self._client, self._index, self._equal, OMITTED, now, False, (), None, False, self._size, True, None)
-        page, cursor = query.one_page(timeout)
+        page, cursor = self._read(query, timeout)
         self.misfits = query.misfits
         self._drawn = random.SystemRandom().sample(page, min(len(page), _CLAIMS_OF_PAGE))  # Programs may seed random alike.
         self._drawn_at = time.monotonic()
         self._short = cursor is None
         self._size = max(self._size - self._size // 8, _SHORTEST_CLAIM_PAGE)
 
+    def _read(self, query: _Query, timeout: Optional[Seconds]) -> Tuple[List[Item], Optional[str]]:
+        """Reads a page. If the name stands for another index than before, it forgets the field and returns no records."""
+        page, cursor = query.one_page(timeout)
+        if query.index_id in ("", self._index_id):
+            return page, cursor
+        self._index_id = query.index_id
+        self._steps = []
+        return [], cursor
+
     @_hooked("claim")
     def _find_field(self, timeout: Optional[Seconds]) -> None:
         """It queries first, because only the error of a query says why an index is missing."""
         query = _Query(self._client, self._index, (), OMITTED, OMITTED, False, (), None, False, 1, True, None)
-        query.one_page(timeout)
+        self._read(query, timeout)
         indexes = _send_to_indexes(self._client, _Request(self._op, "GET", _INDEXES), timeout).json()["indexes"]
         every = next((index["fields"] for index in indexes if index["name"] == query._stored_name), None)
         if not every:

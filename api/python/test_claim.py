@@ -83,6 +83,16 @@ class TestClaim(Jobs, unittest.TestCase):
         inner = next(self.kv.claim("nested")).json()["a/b"]
         self.assertEqual((inner["kept"], inner["at"] > "2021"), (1, True))
 
+    def test_it_follows_an_index_that_is_created_again(self):
+        self.kv.put_json("job/1", {"state": "ready", "due": PAST, "next": PAST})
+        jobs = self.kv.claim("jobs", equal=["ready"], lease=3600)
+        first = next(jobs).json()
+        self.kv.drop_index("jobs")
+        self.kv.create_index("jobs", "job/", ["/state", "/next:time"])
+        second = next(jobs).json()
+        self.assertEqual(second["due"], first["due"])
+        self.assertGreater(second["next"], first["next"])
+
     def test_a_time_in_a_list_is_refused(self):
         self.kv.create_index("listed", "l/", ["/at/0:time"])
         self.addCleanup(self.kv.drop_index, "listed")

@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/labstack/echo/v5"
 
@@ -67,6 +68,7 @@ func (h *indexHandler) answerQuery(c *echo.Context, memory *budget.Context, name
 	if err != nil {
 		return err
 	}
+	c.Response().Header().Set(api.HeaderIndex, strconv.FormatUint(uint64(x.ID), 16))
 	buf := h.bodies.buffer()
 	defer h.bodies.release(buf)
 	items, values := detachItems(res.Items, cursor.keysOnly)

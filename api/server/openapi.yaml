@@ -1425,6 +1425,10 @@ paths:
       responses:
         "200":
           description: A page.
+          headers:
+            Ringkv-Index:
+              description: An opaque value that tells this index from earlier and later ones with the same name.
+              schema: {type: string}
           content:
             application/json:
               schema: {$ref: "#/components/schemas/QueryPage"}

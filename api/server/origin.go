@@ -70,7 +70,7 @@ const (
 )
 
 // exposed lists the response headers that pages of allowed origins may read.
-const exposed = "ETag, " + api.HeaderPartition + ", " + api.HeaderTTLMs + ", " + api.HeaderExisted + ", " +
+const exposed = "ETag, " + api.HeaderPartition + ", " + api.HeaderTTLMs + ", " + api.HeaderExisted + ", " + api.HeaderIndex + ", " +
 	api.HeaderCluster + ", " + api.HeaderIdempotencyReplayed + ", " + api.HeaderRetryAfter + ", " + api.HeaderOtherClients
 
 // allowCrossOrigin adds the CORS headers for pages of allowed origins. It reports whether r was a preflight request,

@@ -6,7 +6,7 @@ import copy
 import random
 import time
 from datetime import datetime, timedelta, timezone
-from typing import Any, List, Optional, Protocol, Sequence
+from typing import Any, List, Optional, Protocol, Sequence, Tuple
 
 from ._closings import _Closings
 from ._encoding import _LONGEST_TTL, OMITTED, Seconds, _quoted, _seconds
@@ -49,7 +49,8 @@ class _Dispatcher:
         self._equal = list(equal)
         self._lease = timedelta(seconds=_seconds(lease))
         self._closings = client._closings.count
-        self._steps: List[str] = []  # These names lead to the time in a record.
+        self._index_id = ""  # The last page came from this index.
+        self._steps: List[str] = []  # These names lead to its time in a record.
         self._size = _SHORTEST_CLAIM_PAGE  # The next page has this size.
         self._drawn: List[Item] = []  # These records of the last page have not been tried.
         self._drawn_at = 0.0
@@ -99,18 +100,27 @@ class _Dispatcher:
             self._find_field(timeout)
         now = datetime.now(timezone.utc)
         query = _Query(self._client, self._index, self._equal, OMITTED, now, False, (), None, False, self._size, True, None)
-        page, cursor = query.one_page(timeout)
+        page, cursor = self._read(query, timeout)
         self.misfits = query.misfits
         self._drawn = random.SystemRandom().sample(page, min(len(page), _CLAIMS_OF_PAGE))  # Programs may seed random alike.
         self._drawn_at = time.monotonic()
         self._short = cursor is None
         self._size = max(self._size - self._size // 8, _SHORTEST_CLAIM_PAGE)
 
+    def _read(self, query: _Query, timeout: Optional[Seconds]) -> Tuple[List[Item], Optional[str]]:
+        """Reads a page. If the name stands for another index than before, it forgets the field and returns no records."""
+        page, cursor = query.one_page(timeout)
+        if query.index_id in ("", self._index_id):
+            return page, cursor
+        self._index_id = query.index_id
+        self._steps = []
+        return [], cursor
+
     @_hooked("claim")
     def _find_field(self, timeout: Optional[Seconds]) -> None:
         """It queries first, because only the error of a query says why an index is missing."""
         query = _Query(self._client, self._index, (), OMITTED, OMITTED, False, (), None, False, 1, True, None)
-        query.one_page(timeout)
+        self._read(query, timeout)
         indexes = _send_to_indexes(self._client, _Request(self._op, "GET", _INDEXES), timeout).json()["indexes"]
         every = next((index["fields"] for index in indexes if index["name"] == query._stored_name), None)
         if not every:

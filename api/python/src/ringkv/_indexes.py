@@ -31,9 +31,9 @@ def _send_to_indexes(client: _Requester, request: _Request, timeout: Optional[Se
     return client._send(request, timeout)
 
 
-def _request_page(client: _Requester, op: str, stored: str, members: Dict[str, str], timeout: Optional[Seconds]) -> Any:
-    """Queries the index with this stored name, and returns its page. The members are JSON text. It listens as _send_to_indexes does."""
-    return _post_selection(client, _Request(op, "POST", f"{_INDEXES}/{stored}/query", timed=True, slow=True), members, timeout).json()
+def _request_page(client: _Requester, op: str, stored: str, members: Dict[str, str], timeout: Optional[Seconds]) -> _Answer:
+    """Asks the index with this stored name for a page. The members are JSON text. It listens as _send_to_indexes does."""
+    return _post_selection(client, _Request(op, "POST", f"{_INDEXES}/{stored}/query", timed=True, slow=True), members, timeout)
 
 
 def _drop_index(client: _Requester, name: str, timeout: Optional[Seconds]) -> None:

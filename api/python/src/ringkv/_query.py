@@ -61,6 +61,7 @@ class _Query:
         self._flags = {member: "true" for member, is_set in flags.items() if is_set}
         self._filter = _filter_members(where, on_misfits)
         self._stored_name = ""  # The first page sets it.
+        self.index_id = ""  # Each page sets it, unless it comes from a node of 0.9.0.
         self._cursor = cursor or None
         self._returned = None if misfits else _ReturnedKeys()  # Misfits come in the order of their keys, so none can recur.
         self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
@@ -93,18 +94,23 @@ class _Query:
 
     def _first_page(self, members: Dict[str, str], deadline: float) -> Any:
         def request(stored: str, selection: Dict[str, str]) -> Any:
-            return _request_page(self._client, self._op, stored, {**members, **selection, **self._flags}, deadline - time.monotonic())
+            return self._page(stored, {**members, **selection, **self._flags}, deadline)
 
         self._stored_name, page = self._range.ask(request, deadline)
         return page
 
     def _later_page(self, members: Dict[str, str], deadline: float) -> Any:
         try:
-            return _request_page(self._client, self._op, self._stored_name, members, deadline - time.monotonic())
+            return self._page(self._stored_name, members, deadline)
         except InvalidRequestError as e:
             if e._where == "/cursor":  # The caller has not given this cursor.
                 raise IndexNotFoundError(f"{self._op}: the index was dropped during the query") from None
             raise
+
+    def _page(self, stored: str, members: Dict[str, str], deadline: float) -> Any:
+        answer = _request_page(self._client, self._op, stored, members, deadline - time.monotonic())
+        self.index_id = answer.headers.get("Ringkv-Index", "")
+        return answer.json()
 
     def _new_items(self, page: Any) -> List[Item]:
         """Returns the items that the query has not returned before. A record that moves forward in the index is met again."""
