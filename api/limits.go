@@ -59,6 +59,9 @@ const (
 	// HeaderCluster is the cluster's id, in every response of a member. A request with another id gets CodeWrongCluster.
 	HeaderCluster = "Ringkv-Cluster"
 
+	// HeaderLevel is the cluster's feature level as far as the node knows it, decimal. Nodes of 0.9.0 do not send it.
+	HeaderLevel = "Ringkv-Level"
+
 	// HeaderTimeoutMs shortens the timeout of a write, transaction, batch or query: milliseconds, decimal. It is no part of the request
 	// that an idempotency key names, so each attempt may have another value.
 	// With a GET it shortens only the wait for admission.

@@ -95,8 +95,8 @@ func (b *bulk) record(change func(*ImportResult)) {
 }
 
 // transact is commit for a batch. Errors: *Error with the first key, or the one that the node refuses.
-func (b *bulk) transact(ctx context.Context, batch []bulkItem, newKey func(of []byte) string) error {
-	t := NewTxn()
+func (b *bulk) transact(ctx context.Context, batch []bulkItem, opts ...TxnOption) error {
+	t := NewTxn(opts...)
 	t.req.Then = make([]api.TxnOp, 0, len(batch))
 	for i := range batch {
 		if batch[i].op.Kind != "" {
@@ -106,20 +106,17 @@ func (b *bulk) transact(ctx context.Context, batch []bulkItem, newKey func(of []
 			t.req.If = append(t.req.If, batch[i].when)
 		}
 	}
-	return b.keyed(batch, b.commit(ctx, t, newKey))
+	return b.keyed(batch, b.commit(ctx, t))
 }
 
 // commit runs a transaction when it has its turn. A node that is unavailable or overloaded is asked again for up to maxPending.
 // Errors: *Error.
 //
-// newKey, if not nil, returns the idempotency key for a batch with a given key. Each attempt takes a new one, since refusals are stored too.
-func (b *bulk) commit(ctx context.Context, t *Txn, newKey func(of []byte) string) error {
+// With ExactlyOnce each attempt gets a new idempotency key, since refusals are stored too.
+func (b *bulk) commit(ctx context.Context, t *Txn) error {
 	t = b.c.space.txn(t)
 	for n, until := 1, time.Now().Add(maxPending); ; n++ {
-		cl := t.call(ctx, b.op).asBulk()
-		if newKey != nil {
-			cl.setIdempotencyKey(newKey(t.req.Then[0].Key))
-		}
+		cl := b.c.txnCall(ctx, b.op, t).asBulk()
 		done := b.rest.await(ctx)
 		began := time.Now()
 		_, err := b.c.do(ctx, cl)

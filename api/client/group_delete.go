@@ -95,7 +95,7 @@ func (c *Client) deletePositions(ctx context.Context, g *Group, d definition) (d
 		for _, key := range keys {
 			t.Delete(key)
 		}
-		return b.commit(ctx, t, nil)
+		return b.commit(ctx, t)
 	}
 	err = batches.Send(b.ring.Partitions(), locate, send, func(add func(string) error) error {
 		for _, folder := range [...]string{g.Positions, g.Positions + problemsFolder} {

@@ -13,7 +13,7 @@ import (
 type response struct {
 	status int
 	etag, contentType, contentEncoding, partition, ttlMs,
-	retryAfter, replayed, existed, cluster, otherClients, index string
+	retryAfter, replayed, existed, cluster, level, otherClients, index string
 	body []byte
 }
 
@@ -23,12 +23,12 @@ type headerField struct {
 	value *string
 }
 
-func (r *response) fields() [11]headerField {
+func (r *response) fields() [12]headerField {
 	return [...]headerField{
 		{api.HeaderETag, &r.etag}, {api.HeaderContentType, &r.contentType}, {api.HeaderContentEncoding, &r.contentEncoding},
 		{api.HeaderExisted, &r.existed}, {api.HeaderPartition, &r.partition}, {api.HeaderTTLMs, &r.ttlMs},
 		{api.HeaderRetryAfter, &r.retryAfter}, {api.HeaderIdempotencyReplayed, &r.replayed}, {api.HeaderCluster, &r.cluster},
-		{api.HeaderOtherClients, &r.otherClients}, {api.HeaderIndex, &r.index},
+		{api.HeaderOtherClients, &r.otherClients}, {api.HeaderIndex, &r.index}, {api.HeaderLevel, &r.level},
 	}
 }
 

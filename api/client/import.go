@@ -56,13 +56,12 @@ func (c *Client) Import(ctx context.Context, items iter.Seq2[Item, error], opts 
 	if err != nil {
 		return ImportResult{}, err
 	}
-	keys := partitionKeys{ring: b.ring, principal: keyformat.Principal(c.auth.token())}
 	b.progress = opts.Progress
 	write := func(batch []bulkItem) error {
 		if opts.IfUnchanged && !opts.IfAbsent {
-			return b.writeUnchanged(ctx, batch, keys, opts.OnChanged)
+			return b.writeUnchanged(ctx, batch, opts.OnChanged)
 		}
-		return b.write(ctx, batch, keys, opts.IfAbsent)
+		return b.write(ctx, batch, opts.IfAbsent)
 	}
 	var protected string // one of the keys that were left out
 	var leftOut int
@@ -113,13 +112,13 @@ func importOp(it *Item, space keySpace) (api.TxnOp, error) {
 }
 
 // write writes a batch, without the keys that turn out to exist.
-func (b *bulk) write(ctx context.Context, batch []bulkItem, keys partitionKeys, ifAbsent bool) error {
+func (b *bulk) write(ctx context.Context, batch []bulkItem, ifAbsent bool) error {
 	all := len(batch)
 	if ifAbsent {
 		batch = firstOfEachKey(batch)
 	}
 	for len(batch) > 0 {
-		err := b.transact(ctx, batch, keys.next)
+		err := b.transact(ctx, batch, ExactlyOnce())
 		if err == nil {
 			break
 		}

@@ -12,10 +12,10 @@ import (
 // A transaction cannot require that a key is absent or has a version. So the first attempt requires that the keys are absent, which
 // is all that an empty cluster needs. Its refusal has the versions of the keys that exist. The next attempt requires these versions for the
 // keys that are unchanged, and leaves the others out. The condition of an item changes at most once, so the attempts end.
-func (b *bulk) writeUnchanged(ctx context.Context, batch []bulkItem, keys partitionKeys, onChanged func(key string)) error {
+func (b *bulk) writeUnchanged(ctx context.Context, batch []bulkItem, onChanged func(key string)) error {
 	var newer []bulkItem
 	for len(batch) > 0 {
-		found, err := failedVersions(b.transact(ctx, batch, keys.next))
+		found, err := failedVersions(b.transact(ctx, batch, ExactlyOnce()))
 		if err != nil {
 			return err
 		}
@@ -60,7 +60,7 @@ func (b *bulk) withOtherValues(ctx context.Context, items []bulkItem) ([]string,
 		for i, it := range items {
 			tests[i] = bulkItem{op: api.TxnOp{Key: it.op.Key}, when: api.TxnCondition{Test: api.TestValue, Key: it.op.Key, Value: it.op.Value}}
 		}
-		found, err := failedVersions(b.transact(ctx, tests, nil))
+		found, err := failedVersions(b.transact(ctx, tests))
 		if err != nil || len(found) == 0 {
 			return other, err
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ringkv/ringkv/api"
+	"github.com/ringkv/ringkv/api/internal/idempotency"
 )
 
 // WithPrefix returns a client that is confined to the keys and locks that begin with prefix, and names them without it: in calls, listings,
@@ -114,13 +115,13 @@ func (s keySpace) permits(target string) error {
 }
 
 // idempotencyKey returns what nodes get for an idempotency key of the caller. The Python client does the same. An invalid key stays as it
-// is, so that it is refused.
+// is, so that it is refused. A key that Python has generated keeps its place.
 func (s keySpace) idempotencyKey(key string) string {
 	if s == "" || key == "" || len(key) > api.MaxIdempotencyKeyBytes || strings.Contains(key, "\x00") {
 		return key
 	}
 	sum := sha256.Sum256([]byte(key + "\x00" + string(s)))
-	return hex.EncodeToString(sum[:])
+	return idempotency.Place(key) + hex.EncodeToString(sum[:])
 }
 
 // txn returns t with full names. It does not change t.

@@ -167,7 +167,7 @@ type IdempotencyOption struct{ key string }
 // any client sends the same write again under this key, it gets the first response, and nothing is written again. So the client
 // itself repeats the request for up to a minute until it knows the outcome. Another write under the same key fails with ErrKeyReused.
 //
-// Such a write costs as much as a transaction with ExactlyOnce.
+// Such a write costs as much as a transaction over two partitions.
 func IdempotencyKey(key string) IdempotencyOption { return IdempotencyOption{key} }
 
 func (o IdempotencyOption) forPut(w *writeOptions)    { w.setHeader(api.HeaderIdempotencyKey, o.key) }

@@ -101,7 +101,7 @@ func deleteItem(item *Item) (bulkItem, error) {
 func (b *bulk) delete(ctx context.Context, batch []bulkItem) error {
 	gone, repeated := 0, false
 	for n := 1; len(batch) > 0; {
-		err := b.transact(ctx, batch, nil)
+		err := b.transact(ctx, batch)
 		if err == nil {
 			break
 		}

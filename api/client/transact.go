@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -56,7 +55,7 @@ func (c *Client) transact(ctx context.Context, op string, t *Txn) (*TxnResult, e
 		t = t.decoded()
 	}
 	t = c.space.txn(t)
-	cl := t.call(ctx, op)
+	cl := c.txnCall(ctx, op, t)
 	if t.err != nil {
 		return nil, &Error{Op: op, Outcome: api.Aborted, Err: t.err}
 	}
@@ -90,8 +89,8 @@ func (c *Client) transact(ctx context.Context, op string, t *Txn) (*TxnResult, e
 	}
 }
 
-// call returns the request for t.
-func (t *Txn) call(ctx context.Context, op string) *call {
+// txnCall returns the request for t, whose keys have their full names.
+func (c *Client) txnCall(ctx context.Context, op string, t *Txn) *call {
 	const slack = 5 * time.Second // for the node's response after the transaction's timeout
 	cl := &call{op: op, routingKey: t.routingKey(), isTxn: true, write: !t.readOnly(), req: request{
 		method: http.MethodPost, target: api.PathTxn, body: t.raw,
@@ -109,18 +108,12 @@ func (t *Txn) call(ctx context.Context, op string) *call {
 	}
 	key := t.key
 	if key == "" && t.exactlyOnce {
-		key = rand.Text()
+		key = c.newIdempotencyKey(cl.routingKey)
 	}
 	if key != "" {
 		cl.setIdempotencyKey(key)
 	}
 	return cl
-}
-
-// setIdempotencyKey makes it safe to send the request again.
-func (cl *call) setIdempotencyKey(key string) {
-	cl.req.header[api.HeaderIdempotencyKey] = []string{key}
-	cl.replayable = true
 }
 
 // timeout returns the timeout to send, 0 for the node's default. It does not depend on ctx if the caller has set an

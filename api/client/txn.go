@@ -186,8 +186,9 @@ func (t *Txn) otherwise(op api.TxnOp) *Txn {
 
 // IdempotencyKey sets a key of 1 to 256 visible ASCII characters that identifies the transaction for 24 hours. If any
 // client sends the same transaction again under this key, it gets the first response, and nothing is written again. A
-// different transaction under the same key fails with api.ErrKeyReused. It costs as much as ExactlyOnce.
-// With an empty key, Transact fails with ErrInvalid.
+// different transaction under the same key fails with api.ErrKeyReused. With an empty key, Transact fails with ErrInvalid.
+//
+// The response is stored in a partition that depends on the idempotency key. So unlike ExactlyOnce, this usually adds a participant.
 func (t *Txn) IdempotencyKey(key string) *Txn {
 	if key == "" {
 		t.err = cmp.Or(t.err, error(&api.InvalidError{Where: "the idempotency key", Detail: "is empty: give one, or leave IdempotencyKey out"}))
@@ -267,9 +268,7 @@ func TxnTimeout(d time.Duration) TxnOption { return txnOption(func(t *Txn) { t.r
 // client generates an idempotency key. If a response is missing, it sends the same request again under that key, for
 // up to a minute or until the context ends. The cluster then returns the first response and writes nothing again.
 //
-// The cost: the cluster stores each response for 24 hours, in a partition chosen by the key. So nearly every
-// transaction has one more participant, and a transaction on a single partition needs the full commit protocol
-// instead of one log entry.
+// The cluster stores each response for 24 hours, in the partition of the transaction's first operation.
 func ExactlyOnce() TxnOption { return txnOption(func(t *Txn) { t.exactlyOnce = true }) }
 
 // routingKey returns a key of a participant, "" if none is known.

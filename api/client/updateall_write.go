@@ -61,7 +61,7 @@ func (u *updater) commit(ctx context.Context, changes []recordChange, next updat
 	value := next.encode()
 	t.PutAs(u.opts.ProgressKey, api.TypeJSON, value)
 	began := time.Now()
-	_, err := u.c.do(ctx, u.c.space.txn(t).call(ctx, opUpdateAll).asBulk())
+	_, err := u.c.do(ctx, u.c.txnCall(ctx, opUpdateAll, u.c.space.txn(t)).asBulk())
 	u.busy = max(u.busy, time.Since(began))
 	if err == nil {
 		u.at = next

@@ -39,6 +39,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request, c *conns.Open) {
 	cluster := s.clusterHeader()
 	if cluster != nil {
 		w.Header()[api.HeaderCluster] = cluster
+		w.Header()[api.HeaderLevel] = levelHeader(s.level())
 	}
 	if err := s.origins.check(r, s.access.needsCredential(r)); err != nil {
 		s.refuse(w, r, err)

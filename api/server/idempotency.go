@@ -9,7 +9,7 @@ import (
 	"github.com/labstack/echo/v5"
 
 	"github.com/ringkv/ringkv/api"
-	"github.com/ringkv/ringkv/internal/keyformat"
+	"github.com/ringkv/ringkv/api/internal/idempotency"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -32,7 +32,7 @@ func idempotencyKey(header http.Header) (string, error) {
 // hashIdempotencyKey hashes an idempotency key and the body of its request, as the cluster stores them. principal
 // separates the keys of different users; it is "" without authentication.
 func hashIdempotencyKey(principal, key string, body []byte) *command.IdempotencyKey {
-	return &command.IdempotencyKey{Hash: keyformat.IdempotencyHash(principal, key), BodyHash: sha256.Sum256(body)}
+	return &command.IdempotencyKey{Hash: idempotency.Hash(principal, key), BodyHash: sha256.Sum256(body)}
 }
 
 // earlyRefusal is the refusal of a request for overload, before anything has looked at its idempotency key.
@@ -50,7 +50,7 @@ func (s *Server) recallEarly(r *http.Request, err error) error {
 	if key == "" || s.txns == nil || !errors.As(err, new(earlyRefusal)) {
 		return err
 	}
-	if isInUse(r.Context(), s.txns, &command.IdempotencyKey{Hash: keyformat.IdempotencyHash(principal(r), key)}) {
+	if isInUse(r.Context(), s.txns, &command.IdempotencyKey{Hash: idempotency.Hash(principal(r), key)}) {
 		return errRefusedRepeat
 	}
 	return err

@@ -17,7 +17,7 @@ info:
 
     Every response of a member has the header `Ringkv-Cluster`, the `cluster_id` of `/v1/cluster`. Any request may have this header
     too. If it names another cluster, the response is 421 with code `wrong_cluster`, and nothing happens. A node that is no member
-    yet answers such a request with 503.
+    yet answers such a request with 503. The header `Ringkv-Level` of a response is the cluster's feature level.
 
     Any request may have the headers `traceparent` and `Ringkv-Client`, for the log of slow requests and for hot spots. Without
     a token, `Ringkv-Client` also tells the programs at one address apart for admission.

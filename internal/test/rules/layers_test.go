@@ -34,8 +34,8 @@ var floors = []floor{
 	{"cluster/repair", []string{"scrub", "offline", "selfcheck", "lostkeys", "upkeep", "vacuum"}},
 	{"cluster", []string{"."}},
 	{"api", []string{
-		"internal/strictjson", ".", "internal/batchwire", "client", "redis/resp", "redis/script", "redis/catalog", "redis/keyspace",
-		"redis/command", "redis/session", "redis", "server/http1", "server/conns", "web", "server", "client/clienttest",
+		"internal/strictjson", "internal/idempotency", ".", "internal/batchwire", "client", "redis/resp", "redis/script", "redis/catalog",
+		"redis/keyspace", "redis/command", "redis/session", "redis", "server/http1", "server/conns", "web", "server", "client/clienttest",
 		"client/otelringkv",
 	}},
 	{"cmd/ringkv", []string{
@@ -100,8 +100,10 @@ var exactImports = map[string][]string{
 	"api/client/otelringkv":   {"api", "api/client"},
 	"api/client": {
 		"internal/routine", "internal/secret", "internal/network", "internal/jsondoc", "internal/keyformat", "internal/fieldindex",
-		"internal/units", "internal/batches", "ring", "api/internal/strictjson", "api", "api/internal/batchwire",
+		"internal/units", "internal/batches", "internal/feature", "ring", "api/internal/strictjson", "api/internal/idempotency", "api",
+		"api/internal/batchwire",
 	},
+	"api/internal/idempotency": {"ring"},
 }
 
 // vendor is a third-party module, or a part of one, and the packages that may import it.
