@@ -32,7 +32,7 @@ func TestQuickPython(t *testing.T) {
 	runPython(t, "test_source", "test_ringkv.TestKeys", "test_prefix", "test_hook.TestHook", "test_functions", "test_retry_key",
 		"test_entries", "test_async", "test_async_cancel", "test_async_threads", "test_asyncio_example", "test_indexes",
 		"test_arguments", "test_contention", "test_owners.TestClosedLoop", "test_owners.TestGenerators",
-		"test_journals.TestProtection", "test_groups", "test_totals", "test_claim", "test_update_all")
+		"test_journals.TestProtection", "test_groups", "test_totals", "test_claim", "test_update_all", "test_http", "test_put")
 }
 
 // runPython runs the named modules, classes or tests, or all if there are no names.

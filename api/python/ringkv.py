@@ -38,7 +38,6 @@ import functools
 import gc
 import hashlib
 import heapq
-import http.client
 import inspect
 import io
 import ipaddress
@@ -262,6 +261,7 @@ _Omissible = Union[T, _Omitted]
 
 _OCTETS = "application/octet-stream"  # the media type of a value without one
 _HOLDER = "; ringkv-holder="  # with a random text, it ends the media type of an ephemeral key
+_PLAIN_PATH = re.compile(rb"[\w~-]+(?:[/.][\w~-]+)*")  # Most keys are like this, and need no escape in a path.
 _MAX_INT = 2**63 - 1  # nodes count with 64 bits
 
 
@@ -318,7 +318,12 @@ def _document(document: Document, what: str) -> Any:
 
 
 def _json_copy(document: Any, what: str) -> Any:
-    """A copy of any JSON value. A datetime becomes a string that fits an index's type time."""
+    """A copy of any JSON value."""
+    return _json_forms(document, what)[1]
+
+
+def _json_forms(document: Any, what: str) -> Tuple[bytes, Any]:
+    """The text of any JSON value, and a copy. A datetime becomes a string that fits an index's type time."""
 
     def convert(value: Any) -> str:
         if not isinstance(value, datetime):
@@ -326,12 +331,14 @@ def _json_copy(document: Any, what: str) -> Any:
         return _rfc3339(value, "a time in " + what)
 
     def unique(members: List[Tuple[str, Any]]) -> Dict[str, Any]:
-        if len(dict(members)) < len(members):
+        by_name = dict(members)
+        if len(by_name) < len(members):
             raise ValueError("two keys of a dict have the same text")
-        return dict(members)
+        return by_name
 
     try:
-        return json.loads(json.dumps(document, ensure_ascii=False, allow_nan=False, default=convert).encode(), object_pairs_hook=unique)
+        text = json.dumps(document, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=convert).encode()
+        return text, json.loads(text, object_pairs_hook=unique)
     except ValueError as e:
         raise InvalidRequestError(f"{what} cannot be written as JSON: {e}") from None
 
@@ -446,7 +453,10 @@ def _bounds(own: bytes, prefix: Data, start: Data, end: Data) -> Dict[str, Any]:
 
 def _path(base: str, prefix: bytes, key: Data) -> str:
     """The path of a key or lock. It has no //, . or .. segments, which proxies would normalise to the path of another key."""
-    path = urllib.parse.quote(_full(prefix, key), safe="/")
+    full = _full(prefix, key)
+    if _PLAIN_PATH.fullmatch(full):
+        return base + full.decode()
+    path = urllib.parse.quote(full, safe="/")
     return base + re.sub(r"(?<![^/.])\.|(?<![^/])/|/$", lambda found: f"%{ord(found[0]):X}", path)
 
 
@@ -870,6 +880,155 @@ def _hooked(op: str, key: str = "") -> Callable[[Method], Method]:
     return decorate
 
 
+# --------------------------------------------------------------------------------------------------------------------------------- _http.py
+# Writes requests and reads responses in HTTP/1.1 (RFC 9112). http.client would double the CPU time of a call, and cannot read a watch.
+
+
+_Headers = Dict[str, str]  # The names are in lower case. Of several fields with one name, the first counts.
+_Receive = Callable[[], bytes]  # It returns the next bytes of a connection, and b"" at its end.
+
+_LONGEST_HEAD = 1 << 17  # This is the limit in bytes for the head of a response, and for a line between its chunks.
+_HEAD_END = re.compile(rb"\n\r?\n")
+_STATUS_LINE = re.compile(r"HTTP/1\.([0-9]) +([1-9][0-9][0-9])(?:\s|$)")
+_CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,16})[ \t]*(?:;.*)?", re.DOTALL)
+
+
+class _NotHTTP(OSError):
+    """The other end has sent something that is no response."""
+
+    def __init__(self, what: str, text: object) -> None:
+        super().__init__(f"it does not speak HTTP: {what} is {text!r:.80}")
+
+
+def _request_head(method: str, target: str, host: str, headers: Dict[str, str], body: Optional[bytes]) -> bytes:
+    """Returns all of a request but its body. The target must be percent-encoded."""
+    fields = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
+    if not len(headers) == fields.count("\n") == fields.count("\r"):
+        raise ValueError("a header of the request contains a line break")
+    if body is not None or method in ("POST", "PUT"):
+        fields += f"Content-Length: {len(body or b'')}\r\n"
+    return f"{method} {target} HTTP/1.1\r\nHost: {host}\r\nAccept-Encoding: identity\r\n{fields}\r\n".encode("latin-1")
+
+
+def _read_response(receive: _Receive) -> Tuple[int, _Headers, bytes, bool]:
+    """Returns the status, the headers and the body, and whether the connection can take another request. Its errors are OSErrors."""
+    status, headers, body, reusable = _read_head(receive)
+    if status in (204, 304):
+        return status, headers, b"", reusable and not body
+    if _is_chunked(headers):
+        chunks = _Chunks()
+        decoded = chunks.decode(body)
+        while not chunks.ended:
+            decoded += chunks.decode(_more(receive))
+        return status, headers, bytes(decoded), reusable and not chunks.surplus
+    text = headers.get("content-length")
+    if text is None:
+        return status, headers, b"".join([body, *iter(receive, b"")]), False
+    if not (text.isascii() and text.isdigit() and len(text) < 19):
+        raise _NotHTTP("the Content-Length", text)
+    length, received = int(text), len(body)
+    if received < length:
+        pieces = [body]
+        while received < length:
+            pieces.append(_more(receive))
+            received += len(pieces[-1])
+        body = b"".join(pieces)
+    return status, headers, body[:length], reusable and received == length
+
+
+def _read_head(receive: _Receive) -> Tuple[int, _Headers, bytes, bool]:
+    """Is _read_response, but returns only as much of the encoded body as has arrived. It skips interim responses."""
+    data = _more(receive)
+    while True:
+        end = _HEAD_END.search(data)
+        if end is None:
+            if not b"HTTP/1.".startswith(data[:7]) or len(data) > _LONGEST_HEAD:  # Another protocol may never send an empty line.
+                raise _NotHTTP("the first line", data)
+            data += _more(receive)
+            continue
+        first, *lines = data[: end.start()].decode("latin-1").split("\n")
+        data = data[end.end() :]
+        status, reusable = _status_line(first)
+        if status >= 200:
+            break
+    headers = dict(map(_header_line, reversed(lines)))
+    return status, headers, data, reusable and ("connection" not in headers or "close" not in headers["connection"].lower())
+
+
+@functools.lru_cache(maxsize=16)
+def _status_line(line: str) -> Tuple[int, bool]:
+    """Returns the status, and whether this version of HTTP keeps connections."""
+    parts = _STATUS_LINE.match(line)
+    if parts is None:
+        raise _NotHTTP("the first line", line)
+    return int(parts[2]), parts[1] != "0"
+
+
+@functools.lru_cache(maxsize=128)  # Most lines of a response are those of the one before.
+def _header_line(line: str) -> Tuple[str, str]:
+    name, _, value = line.partition(":")
+    return name.lower(), value.strip(" \t\r")
+
+
+def _is_chunked(headers: _Headers) -> bool:
+    """Returns whether the body is in chunks. It refuses any other transfer coding, because the result would be taken for a value."""
+    coding = headers.get("transfer-encoding")
+    if coding is not None and coding.lower() != "chunked":
+        raise _NotHTTP("the Transfer-Encoding", coding)
+    return coding is not None
+
+
+def _more(receive: _Receive) -> bytes:
+    data = receive()
+    if not data:
+        raise ConnectionError("the connection was closed before the end of the answer")
+    return data
+
+
+class _Chunks:
+    """Decodes a body in chunks (RFC 9112, 7.1) that arrives in any pieces."""
+
+    def __init__(self) -> None:
+        self.ended = False
+        self.surplus = False  # Bytes have arrived after the end.
+        self._left = 0  # So many bytes of the current chunk are missing.
+        self._line = b""  # This is the beginning of a line between two chunks.
+        self._take_line = self._take_size
+
+    def decode(self, piece: bytes) -> bytearray:
+        """Returns the data in the next piece."""
+        source, data = io.BytesIO(piece), bytearray()
+        while source.tell() < len(piece) and not self.ended:
+            if self._left:
+                part = source.read(self._left)
+                data += part
+                self._left -= len(part)
+                continue
+            self._line += source.readline()
+            if len(self._line) > _LONGEST_HEAD:
+                raise _NotHTTP("the line between two chunks", self._line)
+            if self._line.endswith(b"\n"):
+                line, self._line = self._line.rstrip(b"\r\n"), b""
+                self._take_line(line)
+        self.surplus = source.tell() < len(piece)
+        return data
+
+    def _take_size(self, line: bytes) -> None:
+        size = _CHUNK_SIZE.fullmatch(line)
+        if size is None or int(size[1], 16) >= 1 << 62:
+            raise _NotHTTP("the size of a chunk", line)
+        self._left = int(size[1], 16)
+        self._take_line = self._take_chunk_end if self._left else self._take_trailer
+
+    def _take_chunk_end(self, line: bytes) -> None:
+        if line:
+            raise _NotHTTP("the end of a chunk", line)
+        self._take_line = self._take_size
+
+    def _take_trailer(self, line: bytes) -> None:
+        self.ended = not line
+
+
 # ------------------------------------------------------------------------------------------------------------------------------- _answer.py
 # The answer to a request, and the ways in which another server can answer in place of a node of the cluster.
 
@@ -886,14 +1045,14 @@ def _redacted(text: str) -> str:
 @dataclass
 class _Answer:
     status: int
-    headers: http.client.HTTPMessage
+    headers: _Headers
     body: bytes
     node: str = ""  # host:port
     token: str = field(default="", repr=False)  # the access token of the request
 
     @property
     def replayed(self) -> bool:
-        return bool(self.headers.get("Idempotency-Replayed") == "true")
+        return self.headers.get("idempotency-replayed") == "true"
 
     def excerpt(self, size: int) -> bytes:
         """The first bytes of the body, for an error. Some gateways repeat the token that they refuse."""
@@ -907,14 +1066,14 @@ class _Answer:
             raise _not_ours(self) from None
 
     def version(self) -> int:
-        version = self.headers.get("ETag", "").removeprefix("W/").strip('"')  # a proxy that compresses weakens it
+        version = self.headers.get("etag", "").removeprefix("W/").strip('"')  # a proxy that compresses weakens it
         if not version.isdigit():
             raise _not_ours(self)
         return int(version)
 
     def retry_after(self) -> float:
         """The seconds until a retry, at most 10. Only proxies give a date."""
-        text = self.headers.get("Retry-After", "")
+        text = self.headers.get("retry-after", "")
         if text.isdecimal():
             return min(float(text), 10.0)
         try:
@@ -1154,6 +1313,8 @@ _PARTING = 2.0  # the time limit of cleanup: deleting an ephemeral key, releasin
 def _share(deadline: float, parts: int, most: float) -> float:
     """A part of the time until the deadline, so that some remains to ask another node. With less than 0.5 s, distant ones would fail."""
     left = deadline - time.monotonic()
+    if left >= most * parts and most >= 0.001:  # This is the usual case.
+        return most
     return max(0.001, min(most, left, max(0.5, left / parts)))
 
 
@@ -1182,31 +1343,43 @@ _interruption: contextvars.ContextVar[Optional[_Interruption]] = contextvars.Con
 # The HTTP connections to one node.
 
 
-class _Connection(http.client.HTTPConnection):
+_PIECE = 1 << 16  # A connection receives up to so many bytes at a time, and sends a body up to that size together with its head.
+
+
+class _Connection:
     """A kept connection to one node."""
 
     def __init__(self, host: str, port: int, tls: Optional[_TLS]) -> None:
-        super().__init__(host, port)
-        self._tls = tls
+        self.sock: Optional[socket.socket] = None  # It is None before connect and after close.
+        self.host, self.port, self._tls = host, port, tls
         self.process = os.getpid()
         self.used = 0.0  # when the last answer came
         self.cluster = ""  # that the other end has named to verify
         self.headerless = False  # the node omits Ringkv-Cluster: it is no member yet, or a proxy removes it
+        name = f"[{host.partition('%')[0]}]" if ":" in host else host if host.isascii() else host.encode("idna").decode()
+        self.authority = name if port == (443 if tls else 80) else f"{name}:{port}"  # This is the header Host.
 
-    def connect(self) -> None:
-        super().connect()
-        if not self._tls:
-            return
+    def connect(self, timeout: float) -> socket.socket:
         try:
-            self.sock = self._tls.secure(self.sock, self.host)
+            return self._dial(timeout)
         except ssl.SSLCertVerificationError:
-            if not self._tls.reread():
+            if not (self._tls and self._tls.reread()):
                 raise
-            super().connect()
-            self.sock = self._tls.secure(self.sock, self.host)
+        return self._dial(timeout)
 
-    def __del__(self) -> None:
-        self.close()
+    def _dial(self, timeout: float) -> socket.socket:
+        self.sock = socket.create_connection((self.host, self.port), timeout)
+        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if self._tls:
+            self.sock = self._tls.secure(self.sock, self.host)
+        return self.sock
+
+    def close(self) -> None:
+        sock, self.sock = self.sock, None
+        if sock:
+            sock.close()
+
+    __del__ = close
 
     def usable(self) -> bool:
         """Whether the node has kept it open. A child process must not use the connections of its parent."""
@@ -1234,7 +1407,7 @@ class _Connection(http.client.HTTPConnection):
         """
         for target in ("/healthz", "/v1/cluster", "/v1/kv/"):
             answer = self._get(target, headers, timeout)
-            found, fields = answer.headers.get("Ringkv-Cluster"), answer.fields()
+            found, fields = answer.headers.get("ringkv-cluster"), answer.fields()
             self.headerless, self.used = found is None, time.monotonic()
             if found or "cluster_id" in fields or answer.problem():
                 return str(found or fields.get("cluster_id", "")), answer.status
@@ -1250,20 +1423,14 @@ class _Connection(http.client.HTTPConnection):
         self.cluster = cluster
 
     def _get(self, target: str, headers: Dict[str, str], timeout: float) -> _Answer:
-        if self.sock is None:
-            self.timeout = timeout
-            self.connect()
-        assert self.sock
-        self.sock.settimeout(timeout)
-        self.request("GET", target, headers=headers)
-        try:
-            response = self.getresponse()
-            answer = _Answer(response.status, response.headers, response.read())
-        except http.client.HTTPException as e:
-            raise OSError(f"it does not speak HTTP: {e!r}") from None
-        if self.sock is None:  # a proxy has closed it
-            self.connect()
-        return answer
+        sock = self.sock or self.connect(timeout)
+        sock.settimeout(timeout)
+        sock.sendall(_request_head("GET", target, self.authority, headers, None))
+        status, fields, body, reusable = _read_response(lambda: sock.recv(_PIECE))
+        if not reusable:  # a proxy closes it
+            self.close()
+            self.connect(timeout)
+        return _Answer(status, fields, body)
 
 
 class _Node:
@@ -1322,7 +1489,7 @@ class _Node:
                 return connection
             connection.close()
         connection = self.new()
-        connection.timeout = timeout = _share(deadline, 4, _CONNECT)
+        timeout = _share(deadline, 4, _CONNECT)
         try:
             if cluster:
                 connection.verify(cluster, headers, timeout)
@@ -1397,6 +1564,7 @@ class _Request:
     absent: str = ""  # the code of a problem that is a result, too
     exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
     idempotency_key: str = ""  # as the caller names it
+    key: str = ""  # of a PUT, as the caller names it
     batch: bool = False
     timed: bool = False  # each attempt tells the node how much time is left
     reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
@@ -1411,8 +1579,8 @@ class _Request:
         return _TOTAL if self.total else _WRITE
 
 
-class _Guarded(io.RawIOBase):
-    """Stands in for a socket during one request. It waits until the limit, but only while the node answers health checks.
+class _Guarded:
+    """Uses a socket for one request. It waits until the limit, but only while the node answers health checks.
 
     A read is not worth that check: it ends after the first silence, and another node is asked.
     """
@@ -1426,31 +1594,28 @@ class _Guarded(io.RawIOBase):
         self._limit = min(deadline, time.monotonic() + longest + request.wait)
 
     def sendall(self, data: bytes) -> None:
-        rest = memoryview(data)
+        try:
+            if self._sock.gettimeout() != 0:
+                self._sock.settimeout(0)
+            sent = self._sock.send(data)  # Most requests fit at once. Without a timeout, that saves two system calls.
+        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            sent = 0
+        rest = memoryview(data)[sent:] if sent < len(data) else None
         while rest:
             rest = rest[self._wait_for(self._sock.send, rest) :]
 
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        count = self._wait_for(self._sock.recv_into, buffer)
+    def receive(self) -> bytes:
+        data = self._wait_for(self._sock.recv, _PIECE)
         self._limit = max(self._limit, time.monotonic() + self._silence)  # a long answer may take its time while it flows
-        return count
+        return data
 
-    def close(self) -> None:
-        """Does nothing: http.client closes a socket before it has read the last answer."""
-
-    def _wait_for(self, transfer: Callable[[Any], int], buffer: Any) -> int:
-        request, check = self._request, time.monotonic() + self._silence
+    def _wait_for(self, transfer: Callable[[Any], T], argument: Any) -> T:
+        request, now = self._request, time.monotonic()
+        check = now + self._silence
         while True:
-            now = time.monotonic()
             self._sock.settimeout(max(0.001, min(check - now, self._limit - now, _GLANCE if request.stop else _SILENCE)))
             try:
-                return transfer(buffer)
+                return transfer(argument)
             except socket.timeout:
                 if time.monotonic() >= self._limit:
                     raise
@@ -1462,29 +1627,32 @@ class _Guarded(io.RawIOBase):
                 check = time.monotonic() + self._silence
                 if request.meanwhile:
                     request.meanwhile(self._node)
+            now = time.monotonic()
 
 
 def _exchange(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
 ) -> _Answer:
-    """Sends a request and reads the answer. Raises an OSError or HTTPException if none comes in time."""
-    sock, broken = connection.sock, False
-    connection.sock = _Guarded(sock, node, request, deadline)
+    """Sends a request and reads the answer. Raises an OSError if none comes in time."""
+    assert connection.sock
+    sock, broken = _Guarded(connection.sock, node, request, deadline), False
+    head, body = _request_head(request.method, request.target, connection.authority, headers, request.body), request.body or b""
     try:
-        try:
-            connection.request(request.method, request.target, request.body, headers)
-        except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
-            broken = True
-        response = connection.getresponse()
-        answer = _Answer(response.status, response.headers, response.read())
-    finally:
-        connection.sock = sock
+        if len(body) <= _PIECE:
+            sock.sendall(head + body)
+        else:
+            sock.sendall(head)
+            sock.sendall(body)
+    except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
+        broken = True
+    status, fields, body, reusable = _read_response(sock.receive)
+    answer = _Answer(status, fields, body)
     if answer.status == 202 and request.stop:  # heartbeats, and then the lock, or a problem with the status
         try:
             answer.status = json.loads(answer.body).get("status", 201)
         except ValueError:
             raise ConnectionError("the wait for the lock was cut") from None
-    if response.will_close or broken:
+    if broken or not reusable:
         connection.close()
     else:
         node.keep(connection)
@@ -1497,6 +1665,7 @@ def _exchange(
 
 # Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
 _DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")
+_PLACING_LEVEL = 18  # From this feature level on, an idempotency key may have a place.
 _LEARN = 30.0  # how often to ask for the members of the cluster
 _BULK_SHUNS = 60.0  # Bulk work avoids a failed node for so many further seconds, because a firewall may hide it for ever.
 
@@ -1516,6 +1685,7 @@ class _Cluster:
             random.shuffle(self.named)  # clients spread over the nodes
         self.nodes = self.named
         self.id = ""  # It stays "" until a node has named its cluster.
+        self._placing: Optional[str] = None  # This is the id of the last cluster that was seen with _PLACING_LEVEL.
         self.met = False  # a node has answered
         self._follower: Optional[threading.Thread] = None  # the last one of _follow_aside
         self._learn_at = 0.0
@@ -1541,6 +1711,8 @@ class _Cluster:
         Bulk work takes the nodes in turn, because each reports only its own other clients.
         """
         known = self.nodes if self.id else self._in_order
+        if not tried and not bulk and not known[0].retry_at:
+            return known[0]
         nodes = [n for n in known if n not in tried]
         if not nodes:
             tried.clear()
@@ -1555,10 +1727,18 @@ class _Cluster:
 
     def check(self, node: _Node, answer: _Answer, headerless: bool, deadline: float) -> None:
         """Raises an OSError unless an answer counts. Behind a proxy, one connection may lead to several servers."""
-        found = answer.headers.get("Ringkv-Cluster", "")
+        found = answer.headers.get("ringkv-cluster", "")
         if not found and not headerless and answer.status < 400:  # a proxy's own page, such as one to log in
             raise _NotRingkv(answer)
         self.follow(node, found, deadline)
+        if found and found != self._placing:
+            level = answer.headers.get("ringkv-level", "")
+            if level.isascii() and level.isdigit() and float(level) >= _PLACING_LEVEL:
+                self._placing = found
+
+    def is_placing(self) -> bool:
+        """Returns whether all nodes know the places of idempotency keys. The level of a cluster never falls."""
+        return self._placing == self.id
 
     def follow(self, node: _Node, found: str, deadline: float) -> None:
         """Takes the cluster that a node has named. The first one becomes the client's.
@@ -1651,7 +1831,7 @@ class _Cluster:
             cluster = described["cluster_id"]
             self.follow(node, cluster, now + 2 * _CONNECT)
             found = [_Node(m["http"], self.credentials.tls) for m in described["nodes"] if m["state"] != "left"]
-        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
+        except (OSError, ValueError, KeyError, TypeError):
             return  # the next call works without, and a later one asks again
         others = [self.known.setdefault(n.address, n) for n in found if not n.unspecified()]
         others = [n for n in others if n not in self.named]
@@ -2306,23 +2486,22 @@ class _StreamAnswer(_Answer):
 def _open_stream(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
 ) -> _StreamAnswer:
-    """Opens a stream of events. http.client cannot read it: after a timeout it could not go on."""
-    stream = _Stream(connection, node)
+    """Opens a stream of events."""
+    sock = connection.sock
+    assert sock
     until = time.monotonic() + _share(deadline, 2, _SILENCE)
-    headers = {"Host": node.address, "Accept-Encoding": "identity", "Connection": "close", **headers}
-    lines = [f"{request.method} {request.target} HTTP/1.1", *(f"{k}: {v}" for k, v in headers.items())]
-    connection.sock.settimeout(_SILENCE)
-    connection.sock.sendall("\r\n".join(lines + ["", ""]).encode("latin-1"))
-    head = stream.until(b"\r\n\r\n", until)
-    if head is None:
-        raise socket.timeout("no answer in time")
-    line, _, fields = head.partition(b"\r\n")
-    status = line.split()[1:2]
-    if not status or not status[0].isdigit():
-        raise http.client.BadStatusLine(repr(line))
-    answer = _StreamAnswer(int(status[0]), http.client.parse_headers(io.BytesIO(fields + b"\r\n\r\n")), b"")
-    if answer.headers.get("Transfer-Encoding", "").lower() == "chunked":
-        stream.begin_chunks()
+
+    def receive() -> bytes:
+        if time.monotonic() >= until:
+            raise socket.timeout("no answer in time")
+        sock.settimeout(max(0.001, until - time.monotonic()))
+        return sock.recv(_PIECE)
+
+    sock.settimeout(_SILENCE)
+    sock.sendall(_request_head(request.method, request.target, connection.authority, {"Connection": "close", **headers}, None))
+    status, fields, received, _ = _read_head(receive)
+    stream = _Stream(connection, node, received, _is_chunked(fields))
+    answer = _StreamAnswer(status, fields, b"")
     if answer.status == 200:
         answer.stream = stream
     else:
@@ -2334,17 +2513,13 @@ def _open_stream(
 class _Stream:
     """Reads an answer without an end."""
 
-    def __init__(self, connection: _Connection, node: _Node) -> None:
+    def __init__(self, connection: _Connection, node: _Node, received: bytes, chunked: bool) -> None:
+        assert connection.sock
         self.node, self._connection, self._sock = node, connection, connection.sock
-        self._buffer = bytearray()
+        self._chunks = _Chunks() if chunked else None
+        self._buffer = self._chunks.decode(received) if self._chunks else bytearray(received)
         self._seen = 0  # no separator begins before this place in _buffer
         self._heard = time.monotonic()  # when the last byte was read
-        self._chunks: Optional[_Chunks] = None
-
-    def begin_chunks(self) -> None:
-        """Says that all which has not been read yet is in chunks."""
-        self._chunks = _Chunks()
-        self._buffer = self._chunks.decode(bytes(self._buffer))
 
     def inherited(self) -> bool:
         """Whether a parent process has opened it. Each would get a part of the bytes."""
@@ -2397,7 +2572,7 @@ class _Stream:
             raise ConnectionError("the node has ended the stream")
         self._sock.settimeout(max(0.0, min(timeout, self._heard + _HEARTBEATS - time.monotonic())))
         try:
-            data = self._sock.recv(65536)
+            data = self._sock.recv(_PIECE)
         except (socket.timeout, BlockingIOError, ssl.SSLWantReadError):
             if time.monotonic() >= self._heard + _HEARTBEATS:
                 raise socket.timeout("the node has become silent") from None
@@ -2407,34 +2582,6 @@ class _Stream:
         self._heard = time.monotonic()
         self._buffer += self._chunks.decode(data) if self._chunks else data
         return True
-
-
-class _Chunks:
-    """Decodes a body in chunks (RFC 9112, 7.1) that arrives in any pieces."""
-
-    def __init__(self) -> None:
-        self.ended = False
-        self._left = 0  # bytes of the current chunk
-        self._line = b""  # the beginning of a line between two chunks
-
-    def decode(self, piece: bytes) -> bytearray:
-        """Returns the data in the next piece."""
-        source, data = io.BytesIO(piece), bytearray()
-        while source.tell() < len(piece) and not self.ended:
-            if self._left:
-                part = source.read(self._left)
-                data += part
-                self._left -= len(part)
-                continue
-            self._line += source.readline()
-            if self._line.endswith(b"\n"):
-                size, self._line = self._line.partition(b";")[0].strip(), b""
-                if size.strip(b"0123456789abcdefABCDEF"):
-                    raise ConnectionError(f"{size[:20]!r} is not the size of a chunk")
-                if size:  # otherwise the line has ended a chunk
-                    self._left = int(size, 16)
-                    self.ended = self._left == 0
-        return data
 
 
 # -------------------------------------------------------------------------------------------------------------------------------- _watch.py
@@ -2799,6 +2946,79 @@ class Ephemeral:
         return False
 
 
+# --------------------------------------------------------------------------------------------------------------------------- _partitions.py
+# Orders keys by their partitions, so that a transaction of many keys needs few of them.
+
+
+_MASK = 2**64 - 1
+_PRIME1, _PRIME2, _PRIME3 = 0x9E3779B185EBCA87, 0xC2B2AE3D27D4EB4F, 0x165667B19E3779F9
+_PRIME4, _PRIME5 = 0x85EBCA77C2B2AE63, 0x27D4EB2F165667C5
+
+
+def _rotated(value: int, bits: int) -> int:
+    value &= _MASK
+    return (value << bits | value >> 64 - bits) & _MASK
+
+
+def _mixed(state: int, word: int) -> int:
+    return _rotated(state + word * _PRIME2, 31) * _PRIME1 & _MASK
+
+
+def _ring_hash(key: bytes) -> int:
+    """XXH64 of the key's tag, or of the key. Its top bits are the partition, so it sorts keys by partition in a ring of any size."""
+    tag = re.match(rb"[^{]*\{([^}]+)\}", key)
+    data, state = tag[1] if tag else key, _PRIME5
+    at = len(data) // 32 * 32
+    if at:
+        lanes = [_PRIME1 + _PRIME2, _PRIME2, 0, -_PRIME1]
+        for stripe in struct.iter_unpack("<4Q", data[:at]):
+            lanes = list(map(_mixed, lanes, stripe))
+        state = sum(map(_rotated, lanes, (1, 7, 12, 18)))
+        for lane in lanes:
+            state = (state ^ _mixed(0, lane)) * _PRIME1 + _PRIME4
+    state += len(data)
+    while at + 8 <= len(data):
+        state = _rotated(state ^ _mixed(0, int.from_bytes(data[at : at + 8], "little")), 27) * _PRIME1 + _PRIME4
+        at += 8
+    if at + 4 <= len(data):
+        state = _rotated(state ^ int.from_bytes(data[at : at + 4], "little") * _PRIME1, 23) * _PRIME2 + _PRIME3
+        at += 4
+    for byte in data[at:]:
+        state = _rotated(state ^ byte * _PRIME5, 11) * _PRIME1
+    for shift, factor in ((33, _PRIME2), (29, _PRIME3), (32, 1)):
+        state &= _MASK
+        state = (state ^ state >> shift) * factor
+    return state
+
+
+# -------------------------------------------------------------------------------------------------------------------------- _idempotency.py
+# Generates idempotency keys, and translates them for the nodes. The Go package api/internal/idempotency explains their places.
+
+
+_PLACE = re.compile("ringkv-at-[0-9a-f]{3}-")
+
+
+def _new_idempotency_key(client: _Requester, beside: bytes) -> str:
+    """Returns a random idempotency key. If the cluster can do that, it stores the answer in the partition of the full key beside."""
+    random_text = os.urandom(16).hex()
+    return f"ringkv-at-{_ring_hash(beside) >> 52:03x}-{random_text}" if client._cluster.is_placing() else random_text
+
+
+def _place(idempotency_key: str) -> str:
+    """Returns the beginning of an idempotency key that is its place, "" if it has none."""
+    place = _PLACE.match(idempotency_key)
+    return place[0] if place else ""
+
+
+def _idempotency_header(prefix: bytes, idempotency_key: str) -> str:
+    """Returns what nodes get for an idempotency key of a client with this prefix. The Go SDK does the same."""
+    if not (1 <= len(idempotency_key) <= 256 and idempotency_key.isascii() and idempotency_key.isprintable()):
+        raise InvalidRequestError(f"idempotency_key {idempotency_key!r:.80}: want 1 to 256 visible ASCII characters")
+    if not prefix:
+        return idempotency_key
+    return _place(idempotency_key) + hashlib.sha256(idempotency_key.encode() + b"\0" + prefix).hexdigest()
+
+
 # ---------------------------------------------------------------------------------------------------------------------------------- _txn.py
 # The conditions and operations of a transaction, and transactions that are built in advance.
 
@@ -2833,6 +3053,10 @@ class _Op:
             return {"op": self.kind, **self.fields}
         value = {} if self.value is None else _json_field("value", self.value, "value")
         return {"op": self.kind, **_json_field("key", self.key and prefix + self.key, "key"), **value, **self.fields}
+
+    def subject(self, prefix: bytes) -> bytes:
+        """The full key, or the full prefix of the range."""
+        return (_from_json(self.fields, "prefix") or b"") if self.key is None else prefix + self.key
 
     def item(self, result: Mapping[str, Any]) -> Optional[Item]:
         """The key after this operation."""
@@ -2934,8 +3158,7 @@ class _Operations:
 
     def put_json(self: Ops, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False) -> Ops:
         """Stores a dict, a list or any other value as JSON, with the content type application/json. A datetime needs a time zone."""
-        text = json.dumps(_json_copy(value, "value"), ensure_ascii=False, separators=(",", ":"))
-        return self.put(key, text, ttl=ttl, keep_ttl=keep_ttl, content_type="application/json")
+        return self.put(key, _json_forms(value, "value")[0], ttl=ttl, keep_ttl=keep_ttl, content_type="application/json")
 
     def delete(self: Ops, key: Data) -> Ops:
         """Deletes a key. It succeeds even if the key is absent."""
@@ -3040,11 +3263,9 @@ class _Operations:
             headers["Ringkv-Reservation"] = reservation
         write = idempotency_key is not None or any(o.kind not in ("get", "list") for o in self._then + (self._else or []))
         if idempotency_key is None and write and self._client._exactly_once:
-            idempotency_key = uuid.uuid4().hex
+            idempotency_key = _new_idempotency_key(self._client, (self._then or self._else or [])[0].subject(prefix))
         if idempotency_key is not None:
-            headers["Idempotency-Key"] = _checked(idempotency_key)
-            if prefix:  # as in the Go SDK
-                headers["Idempotency-Key"] = hashlib.sha256(idempotency_key.encode() + b"\0" + prefix).hexdigest()
+            headers["Idempotency-Key"] = _idempotency_header(prefix, idempotency_key)
         raw = json.dumps(body, ensure_ascii=False, separators=(",", ":")).encode()
         request = _Request(op, "POST", "/v1/txn", raw, headers, write, not write or "Idempotency-Key" in headers)
         request.idempotency_key = idempotency_key or ""
@@ -3064,12 +3285,6 @@ class _Operations:
 
 def _field_member(field: _Omissible[str]) -> Dict[str, str]:
     return {name: _pointer(pointer) for name, pointer in _given(field=field).items()}
-
-
-def _checked(idempotency_key: str) -> str:
-    if 1 <= len(idempotency_key) <= 256 and idempotency_key.isascii() and idempotency_key.isprintable():
-        return idempotency_key
-    raise InvalidRequestError(f"idempotency_key {idempotency_key!r:.80}: want 1 to 256 visible ASCII characters")
 
 
 class Txn(_Operations):
@@ -4464,7 +4679,9 @@ class _Call:
         error._where = problem.get("where", "")
         if isinstance(error, KeyReusedError):
             error.earlier_status = problem.get("earlier_status", 0)
-        if isinstance(error, ConditionFailedError):
+        if isinstance(error, ConditionFailedError) and self.request.key:
+            error.failed = [Failure("if", 0, self.request.key, problem.get("version", 0), "")]
+        elif isinstance(error, ConditionFailedError):
             error.failed = [
                 Failure(
                     f["in"], f["index"], _short(self._prefix, f) or _short(self._prefix, f, "prefix"), f.get("version", 0),
@@ -5331,51 +5548,6 @@ class _SharedRead:
             entries = [Entry(Position(number, item.version), item.value) for number, item in found.items() if isinstance(item, Item)]
             if len(entries) == len(found):
                 self._entries[name] = entries
-
-
-# --------------------------------------------------------------------------------------------------------------------------- _partitions.py
-# Orders keys by their partitions, so that a transaction of many keys needs few of them.
-
-
-_MASK = 2**64 - 1
-_PRIME1, _PRIME2, _PRIME3 = 0x9E3779B185EBCA87, 0xC2B2AE3D27D4EB4F, 0x165667B19E3779F9
-_PRIME4, _PRIME5 = 0x85EBCA77C2B2AE63, 0x27D4EB2F165667C5
-
-
-def _rotated(value: int, bits: int) -> int:
-    value &= _MASK
-    return (value << bits | value >> 64 - bits) & _MASK
-
-
-def _mixed(state: int, word: int) -> int:
-    return _rotated(state + word * _PRIME2, 31) * _PRIME1 & _MASK
-
-
-def _ring_hash(key: bytes) -> int:
-    """XXH64 of the key's tag, or of the key. Its top bits are the partition, so it sorts keys by partition in a ring of any size."""
-    tag = re.match(rb"[^{]*\{([^}]+)\}", key)
-    data, state = tag[1] if tag else key, _PRIME5
-    at = len(data) // 32 * 32
-    if at:
-        lanes = [_PRIME1 + _PRIME2, _PRIME2, 0, -_PRIME1]
-        for stripe in struct.iter_unpack("<4Q", data[:at]):
-            lanes = list(map(_mixed, lanes, stripe))
-        state = sum(map(_rotated, lanes, (1, 7, 12, 18)))
-        for lane in lanes:
-            state = (state ^ _mixed(0, lane)) * _PRIME1 + _PRIME4
-    state += len(data)
-    while at + 8 <= len(data):
-        state = _rotated(state ^ _mixed(0, int.from_bytes(data[at : at + 8], "little")), 27) * _PRIME1 + _PRIME4
-        at += 8
-    if at + 4 <= len(data):
-        state = _rotated(state ^ int.from_bytes(data[at : at + 4], "little") * _PRIME1, 23) * _PRIME2 + _PRIME3
-        at += 4
-    for byte in data[at:]:
-        state = _rotated(state ^ byte * _PRIME5, 11) * _PRIME1
-    for shift, factor in ((33, _PRIME2), (29, _PRIME3), (32, 1)):
-        state &= _MASK
-        state = (state ^ state >> shift) * factor
-    return state
 
 
 # -------------------------------------------------------------------------------------------------------------------------- _group_start.py
@@ -6921,7 +7093,7 @@ class _Query:
 
     def _page(self, stored: str, members: Dict[str, str], deadline: float) -> Any:
         answer = _request_page(self._client, self._op, stored, members, deadline - time.monotonic())
-        self.index_id = answer.headers.get("Ringkv-Index", "")
+        self.index_id = answer.headers.get("ringkv-index", "")
         return answer.json()
 
     def _new_items(self, page: Any) -> List[Item]:
@@ -7298,6 +7470,55 @@ class _IndexCalls:
         return groups
 
 
+# ---------------------------------------------------------------------------------------------------------------------------------- _put.py
+# Sends the put of one key with the value as its body. In the JSON of a transaction, a large value costs many times as much.
+
+
+_HEADER_VALUE = re.compile("[!-~]([ -~]*[!-~])?")
+
+
+def _put(txn: Txn, idempotency_key: Optional[str], timeout: Optional[Seconds]) -> Written:
+    """Runs a transaction that has one put, and conditions only on its key.
+
+    A retry must have the form of the first request, and 0.9.0 sends every put as a transaction. So does this function, if the idempotency
+    key has no place: an earlier client may have used that one.
+    """
+    client, [put] = txn._client, txn._then
+    assert put.key is not None
+    op = _quoted("put", put.key)
+    if idempotency_key is None and client._exactly_once:
+        idempotency_key = _new_idempotency_key(client, put.subject(client._prefix))
+    headers = _put_headers(txn._if, put.fields)
+    if headers is None or idempotency_key is not None and not _place(idempotency_key):
+        result = txn._run(op, idempotency_key, timeout)
+        return Written(result[0].version, result.replayed)
+    if idempotency_key:
+        headers["Idempotency-Key"] = _idempotency_header(client._prefix, idempotency_key)
+    query = "&".join([f"{name}={str(put.fields[name]).lower()}" for name in ("ttl", "keepttl") if name in put.fields])
+    target = _path("/v1/kv/", client._prefix, put.key) + (query and "?" + query)
+    request = _Request(op, "PUT", target, put.value, headers, write=True, repeat=bool(idempotency_key), timed=True)
+    request.idempotency_key, request.key = idempotency_key or "", _text(put.key)
+    answer = client._send(request, timeout)
+    return Written(answer.version(), answer.replayed)
+
+
+def _put_headers(conditions: List[Dict[str, Any]], fields: Dict[str, Any]) -> Optional[Dict[str, str]]:
+    """Returns the headers for the conditions and the content type of a put, None if only a transaction can express them."""
+    headers = {}
+    if "content_type" in fields or "content_type_b64" in fields:
+        headers["Content-Type"] = fields.get("content_type", "")
+        if not _HEADER_VALUE.fullmatch(headers["Content-Type"]):
+            return None
+    if not conditions:
+        return headers
+    exists, version = conditions[0].get("exists"), conditions[0].get("version")
+    if len(conditions) > 1:  # The response to a PUT would not say which of them are false.
+        return None
+    if exists is not None:
+        return {**headers, "If-Match" if exists else "If-None-Match": "*"}
+    return {**headers, "If-Match": f'"{version}"'} if type(version) is int and 0 < version <= _MAX_INT else None
+
+
 # ---------------------------------------------------------------------------------------------------------------------------- _retention.py
 # Trims and deletes journals, and keeps the entries that consumer groups still need.
 
@@ -7620,7 +7841,7 @@ class _Sender:
                 except (_NotRingkv, _WrongCluster) as e:  # the connection is idle again, or in use by another thread
                     node.failed()
                     call.no_answer(node, e)
-                except (OSError, http.client.HTTPException) as e:
+                except OSError as e:
                     connection.close()
                     node.failed(e)
                     call.no_answer(node, e)
@@ -7635,7 +7856,7 @@ class _Sender:
                         continue
                     node.answered()
                     if bulk:
-                        node.other_clients_at = time.monotonic() if answer.headers.get("Ringkv-Other-Clients") == "true" else -math.inf
+                        node.other_clients_at = time.monotonic() if answer.headers.get("ringkv-other-clients") == "true" else -math.inf
                     self._cluster.met, answer.node, answer.token = True, node.address, token
                     if self._credentials.replaced(token, answer.status) and call.may_use(self._credentials.token):
                         if request.wait:
@@ -8271,11 +8492,11 @@ class Client(_IndexCalls, _UpdateCalls):
         answer = self._read("get", key, stale, {}, timeout)
         if answer.status == 404:
             return None
-        ttl = answer.headers.get("Ringkv-Ttl-Ms")
+        ttl = answer.headers.get("ringkv-ttl-ms")
         return Item(
             _text(_bytes(key, "key")), answer.body, answer.version(), int(ttl) / 1000 if ttl else None,
-            _text(answer.headers.get("Content-Type", "").encode("latin-1")) or None,  # the header's own bytes
-            answer.headers.get("Content-Encoding"),
+            _text(answer.headers.get("content-type", "").encode("latin-1")) or None,  # the header's own bytes
+            answer.headers.get("content-encoding"),
         )
 
     @_hooked("exists", "key")
@@ -8335,8 +8556,7 @@ class Client(_IndexCalls, _UpdateCalls):
         """
         txn = _conditional(self, key, if_version, if_absent, if_exists)
         txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
-        result = txn._run(_quoted("put", key), idempotency_key, timeout)
-        return Written(result[0].version, result.replayed)
+        return _put(txn, idempotency_key, timeout)
 
     @_hooked("put", "key")
     def put_json(
@@ -8345,8 +8565,7 @@ class Client(_IndexCalls, _UpdateCalls):
     ) -> Written:
         """Is put for a dict, a list or any other value, which it stores as JSON. See Txn.put_json."""
         txn = _conditional(self, key, if_version, if_absent, if_exists).put_json(key, value, ttl=ttl, keep_ttl=keep_ttl)
-        result = txn._run(_quoted("put", key), idempotency_key, timeout)
-        return Written(result[0].version, result.replayed)
+        return _put(txn, idempotency_key, timeout)
 
     @_hooked("delete", "key")
     def delete(

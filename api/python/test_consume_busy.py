@@ -2,7 +2,6 @@
 
 # mypy: ignore-errors
 
-import email.message
 import threading
 import time
 import unittest
@@ -36,8 +35,7 @@ class TestBusyJournals(BusyTest):
 
     def test_worker_obeys_retry_after_while_it_cannot_watch(self):
         """A proxy asks for a pause that is longer than what is left of the worker's wait for an event."""
-        headers, refused = email.message.Message(), []
-        headers["Retry-After"] = "5"
+        headers, refused = {"retry-after": "5"}, []
 
         def refuse(connection, *_):
             refused.append(connection.close())

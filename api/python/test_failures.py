@@ -124,7 +124,7 @@ READY = ["event: ready", 'data: {"cursor":"c0"}', "id: c0", ""]
 UNAVAILABLE = document("unavailable", status=503, detail="no majority", retryable=True, outcome="aborted")
 ABSENT = problem(404, "not_found", "")
 LOST = problem(412, "condition_failed", "aborted", failed=[{"in": "if", "index": 0, "key": "a", "version": 2}])
-COMMITTED = say(200, {"committed": True, "branch": "then", "results": [{"key": "a", "version": 7}]})
+COMMITTED = say(200, {"committed": True, "branch": "then", "results": [{"key": "a", "version": 7}]}, ETag='"7"')  # of a PUT too
 
 
 class TestMany(unittest.TestCase):

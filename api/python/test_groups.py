@@ -175,7 +175,7 @@ class TestCreation(DefinitionTest):
         hashes = [ringkv._ring_hash(ringkv._full(self.kv._prefix, key)) for key in keys]
         count = self.kv._send(ringkv._Request("cluster", "GET", "/v1/cluster"), None).json()["partitions"]
         self.kv.put_many(dict.fromkeys(keys, ""))
-        partitions = [int(self.kv._read("get", key, False, {}, None).headers["Ringkv-Partition"]) for key in keys]
+        partitions = [int(self.kv._read("get", key, False, {}, None).headers["ringkv-partition"]) for key in keys]
         self.assertEqual([value * count >> 64 for value in hashes], partitions)
 
 

@@ -29,7 +29,7 @@ class TestPrefix(test_ringkv.NodesTest):
         self.assertEqual(getattr(self.kv.get(self.at + "app/a"), "text"), "a!")
         result = self.app.txn().if_absent("a").otherwise().add("b").commit()
         self.assertEqual((result[0].key, result[0].number), ("b", 2))
-        with self.assertRaisesRegex(ringkv.ConditionFailedError, "^put 'b': /if/0: .* key 'b' has version") as caught:
+        with self.assertRaisesRegex(ringkv.ConditionFailedError, "^put 'b': .*the key has version") as caught:
             self.app.put("b", "x", if_absent=True)
         self.assertEqual(caught.exception.failed[0].key, "b")
         for method in ("get", "delete", "lock"):

@@ -1,6 +1,5 @@
 """Tests in virtual time that locks and ephemeral keys outlive a frozen node. So they do not depend on the speed of the machine."""
 
-import io
 import itertools
 import json
 import pathlib
@@ -66,7 +65,7 @@ class Trial:
         return at, b'HTTP/1.1 %d -\r\nRingkv-Cluster: c\r\nETag: "1"\r\nRetry-After: 1\r\nContent-Length: %d\r\n\r\n%s' % (status, len(body), body)
 
 
-class Socket(io.RawIOBase):
+class Socket:
     """A connection to a node of a trial."""
 
     def __init__(self, trial: Trial, host: str) -> None:
@@ -76,26 +75,22 @@ class Socket(io.RawIOBase):
     def settimeout(self, seconds: float) -> None:
         self._timeout = seconds
 
+    def gettimeout(self) -> float:
+        return self._timeout
+
     def send(self, data: bytes) -> int:
         self._request += data
         return len(data)
 
-    def recv_into(self, buffer: Any) -> int:
+    def recv(self, _: int) -> bytes:
         if self._request:
             (self._at, self._answer), self._request = self._trial.answer(self._host, self._request), b""
         self._trial.now = max(self._trial.now, min(self._at, self._trial.now + self._timeout))
         if self._trial.now < self._at:
             raise socket.timeout()
-        buffer[: len(self._answer)] = self._answer
-        return len(self._answer)
+        return self._answer
 
-    sendall, readinto = send, recv_into
-
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
-    def readable(self) -> bool:
-        return True
+    sendall = send
 
     def close(self) -> None:
         pass
@@ -112,7 +107,7 @@ class TestRenewals(unittest.TestCase):
         """Returns why the lock or key that hold returns is lost."""
         self.module.time = trial
         self.module.threading = types.SimpleNamespace(Event=trial.event, Thread=trial.thread, RLock=threading.RLock)
-        self.module._Connection.connect = lambda connection: setattr(connection, "sock", Socket(trial, connection.host))
+        self.module._Connection.connect = lambda connection, _: setattr(connection, "sock", Socket(trial, connection.host)) or connection.sock
         held = hold(self.module.Client(*(NODES if direct else NODES[:1]), direct=direct))
         try:
             trial.threads[0]()  # renews, and returns only after a loss

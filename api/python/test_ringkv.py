@@ -87,7 +87,7 @@ class TestKeys(NodesTest):
     def test_conditions(self) -> None:
         key = self.at + "a"
         version = self.kv.put(key, "1", if_absent=True).version
-        with self.assertRaisesRegex(ringkv.ConditionFailedError, f"put '{key}'.*it has version {version}") as caught:
+        with self.assertRaisesRegex(ringkv.ConditionFailedError, f"put '{key}'.*has version {version}") as caught:
             self.kv.put(key, "2", if_absent=True)
         self.assertEqual(caught.exception.version, version)
         self.kv.put(key, "2", if_version=version)

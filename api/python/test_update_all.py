@@ -29,9 +29,9 @@ def exchanges(other_clients, after=lambda request: None):
 
     def recorded(connection, node, request, headers, deadline):
         answer = exchange(connection, node, request, headers, deadline)
-        del answer.headers["Ringkv-Other-Clients"]
+        answer.headers.pop("ringkv-other-clients", None)
         if other_clients:
-            answer.headers["Ringkv-Other-Clients"] = "true"
+            answer.headers["ringkv-other-clients"] = "true"
         if request.target != "/v1/cluster":
             sent.append((node, request, headers))
             after(request)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import email.utils
-import http.client
 import json
 import re
 import time
@@ -11,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Dict
 
 from ._errors import Error, InvalidRequestError
+from ._http import _Headers
 
 # The type of every problem document of a node begins with this.
 _PROBLEM_TYPE = "https://github.com/ringkv/ringkv/"
@@ -24,14 +24,14 @@ def _redacted(text: str) -> str:
 @dataclass
 class _Answer:
     status: int
-    headers: http.client.HTTPMessage
+    headers: _Headers
     body: bytes
     node: str = ""  # host:port
     token: str = field(default="", repr=False)  # the access token of the request
 
     @property
     def replayed(self) -> bool:
-        return bool(self.headers.get("Idempotency-Replayed") == "true")
+        return self.headers.get("idempotency-replayed") == "true"
 
     def excerpt(self, size: int) -> bytes:
         """The first bytes of the body, for an error. Some gateways repeat the token that they refuse."""
@@ -45,14 +45,14 @@ class _Answer:
             raise _not_ours(self) from None
 
     def version(self) -> int:
-        version = self.headers.get("ETag", "").removeprefix("W/").strip('"')  # a proxy that compresses weakens it
+        version = self.headers.get("etag", "").removeprefix("W/").strip('"')  # a proxy that compresses weakens it
         if not version.isdigit():
             raise _not_ours(self)
         return int(version)
 
     def retry_after(self) -> float:
         """The seconds until a retry, at most 10. Only proxies give a date."""
-        text = self.headers.get("Retry-After", "")
+        text = self.headers.get("retry-after", "")
         if text.isdecimal():
             return min(float(text), 10.0)
         try:

@@ -217,7 +217,9 @@ class _Call:
         error._where = problem.get("where", "")
         if isinstance(error, KeyReusedError):
             error.earlier_status = problem.get("earlier_status", 0)
-        if isinstance(error, ConditionFailedError):
+        if isinstance(error, ConditionFailedError) and self.request.key:
+            error.failed = [Failure("if", 0, self.request.key, problem.get("version", 0), "")]
+        elif isinstance(error, ConditionFailedError):
             error.failed = [
                 Failure(
                     f["in"], f["index"], _short(self._prefix, f) or _short(self._prefix, f, "prefix"), f.get("version", 0),

@@ -34,6 +34,7 @@ from ._journal import _Journal, _point_in_time
 from ._listing import _Listing
 from ._lock import Lock
 from ._outcomes import Written
+from ._put import _put
 from ._request import _Request
 from ._retention import _Retention
 from ._sender import _Sender
@@ -151,11 +152,11 @@ class Client(_IndexCalls, _UpdateCalls):
         answer = self._read("get", key, stale, {}, timeout)
         if answer.status == 404:
             return None
-        ttl = answer.headers.get("Ringkv-Ttl-Ms")
+        ttl = answer.headers.get("ringkv-ttl-ms")
         return Item(
             _text(_bytes(key, "key")), answer.body, answer.version(), int(ttl) / 1000 if ttl else None,
-            _text(answer.headers.get("Content-Type", "").encode("latin-1")) or None,  # the header's own bytes
-            answer.headers.get("Content-Encoding"),
+            _text(answer.headers.get("content-type", "").encode("latin-1")) or None,  # the header's own bytes
+            answer.headers.get("content-encoding"),
         )
 
     @_hooked("exists", "key")
@@ -215,8 +216,7 @@ class Client(_IndexCalls, _UpdateCalls):
         """
         txn = _conditional(self, key, if_version, if_absent, if_exists)
         txn.put(key, value, ttl=ttl, keep_ttl=keep_ttl, content_type=content_type)
-        result = txn._run(_quoted("put", key), idempotency_key, timeout)
-        return Written(result[0].version, result.replayed)
+        return _put(txn, idempotency_key, timeout)
 
     @_hooked("put", "key")
     def put_json(
@@ -225,8 +225,7 @@ class Client(_IndexCalls, _UpdateCalls):
     ) -> Written:
         """Is put for a dict, a list or any other value, which it stores as JSON. See Txn.put_json."""
         txn = _conditional(self, key, if_version, if_absent, if_exists).put_json(key, value, ttl=ttl, keep_ttl=keep_ttl)
-        result = txn._run(_quoted("put", key), idempotency_key, timeout)
-        return Written(result[0].version, result.replayed)
+        return _put(txn, idempotency_key, timeout)
 
     @_hooked("delete", "key")
     def delete(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import http.client
 import os
 import random
 import threading
@@ -18,6 +17,7 @@ from ._request import _Request, _exchange
 
 # Used if neither Client() nor RINGKV_NODES names a node: the addresses of "ringkv serve" and "ringkv dev".
 _DEFAULT_NODES = ("127.0.0.1:8080", "127.0.0.1:8081", "127.0.0.1:8082", "127.0.0.1:8083")
+_PLACING_LEVEL = 18  # From this feature level on, an idempotency key may have a place.
 _LEARN = 30.0  # how often to ask for the members of the cluster
 _BULK_SHUNS = 60.0  # Bulk work avoids a failed node for so many further seconds, because a firewall may hide it for ever.
 
@@ -37,6 +37,7 @@ class _Cluster:
             random.shuffle(self.named)  # clients spread over the nodes
         self.nodes = self.named
         self.id = ""  # It stays "" until a node has named its cluster.
+        self._placing: Optional[str] = None  # This is the id of the last cluster that was seen with _PLACING_LEVEL.
         self.met = False  # a node has answered
         self._follower: Optional[threading.Thread] = None  # the last one of _follow_aside
         self._learn_at = 0.0
@@ -62,6 +63,8 @@ class _Cluster:
         Bulk work takes the nodes in turn, because each reports only its own other clients.
         """
         known = self.nodes if self.id else self._in_order
+        if not tried and not bulk and not known[0].retry_at:
+            return known[0]
         nodes = [n for n in known if n not in tried]
         if not nodes:
             tried.clear()
@@ -76,10 +79,18 @@ class _Cluster:
 
     def check(self, node: _Node, answer: _Answer, headerless: bool, deadline: float) -> None:
         """Raises an OSError unless an answer counts. Behind a proxy, one connection may lead to several servers."""
-        found = answer.headers.get("Ringkv-Cluster", "")
+        found = answer.headers.get("ringkv-cluster", "")
         if not found and not headerless and answer.status < 400:  # a proxy's own page, such as one to log in
             raise _NotRingkv(answer)
         self.follow(node, found, deadline)
+        if found and found != self._placing:
+            level = answer.headers.get("ringkv-level", "")
+            if level.isascii() and level.isdigit() and float(level) >= _PLACING_LEVEL:
+                self._placing = found
+
+    def is_placing(self) -> bool:
+        """Returns whether all nodes know the places of idempotency keys. The level of a cluster never falls."""
+        return self._placing == self.id
 
     def follow(self, node: _Node, found: str, deadline: float) -> None:
         """Takes the cluster that a node has named. The first one becomes the client's.
@@ -172,7 +183,7 @@ class _Cluster:
             cluster = described["cluster_id"]
             self.follow(node, cluster, now + 2 * _CONNECT)
             found = [_Node(m["http"], self.credentials.tls) for m in described["nodes"] if m["state"] != "left"]
-        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
+        except (OSError, ValueError, KeyError, TypeError):
             return  # the next call works without, and a later one asks again
         others = [self.known.setdefault(n.address, n) for n in found if not n.unspecified()]
         others = [n for n in others if n not in self.named]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import http.client
 import ipaddress
 import math
 import os
@@ -15,33 +14,45 @@ from typing import Callable, Dict, List, Optional, Tuple
 from ._answer import _Answer, _NotRingkv, _Unnamed, _WrongCluster
 from ._credentials import _TLS
 from ._deadlines import _CONNECT, _share
+from ._http import _read_response, _request_head
+
+_PIECE = 1 << 16  # A connection receives up to so many bytes at a time, and sends a body up to that size together with its head.
 
 
-class _Connection(http.client.HTTPConnection):
+class _Connection:
     """A kept connection to one node."""
 
     def __init__(self, host: str, port: int, tls: Optional[_TLS]) -> None:
-        super().__init__(host, port)
-        self._tls = tls
+        self.sock: Optional[socket.socket] = None  # It is None before connect and after close.
+        self.host, self.port, self._tls = host, port, tls
         self.process = os.getpid()
         self.used = 0.0  # when the last answer came
         self.cluster = ""  # that the other end has named to verify
         self.headerless = False  # the node omits Ringkv-Cluster: it is no member yet, or a proxy removes it
+        name = f"[{host.partition('%')[0]}]" if ":" in host else host if host.isascii() else host.encode("idna").decode()
+        self.authority = name if port == (443 if tls else 80) else f"{name}:{port}"  # This is the header Host.
 
-    def connect(self) -> None:
-        super().connect()
-        if not self._tls:
-            return
+    def connect(self, timeout: float) -> socket.socket:
         try:
-            self.sock = self._tls.secure(self.sock, self.host)
+            return self._dial(timeout)
         except ssl.SSLCertVerificationError:
-            if not self._tls.reread():
+            if not (self._tls and self._tls.reread()):
                 raise
-            super().connect()
-            self.sock = self._tls.secure(self.sock, self.host)
+        return self._dial(timeout)
 
-    def __del__(self) -> None:
-        self.close()
+    def _dial(self, timeout: float) -> socket.socket:
+        self.sock = socket.create_connection((self.host, self.port), timeout)
+        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if self._tls:
+            self.sock = self._tls.secure(self.sock, self.host)
+        return self.sock
+
+    def close(self) -> None:
+        sock, self.sock = self.sock, None
+        if sock:
+            sock.close()
+
+    __del__ = close
 
     def usable(self) -> bool:
         """Whether the node has kept it open. A child process must not use the connections of its parent."""
@@ -69,7 +80,7 @@ class _Connection(http.client.HTTPConnection):
         """
         for target in ("/healthz", "/v1/cluster", "/v1/kv/"):
             answer = self._get(target, headers, timeout)
-            found, fields = answer.headers.get("Ringkv-Cluster"), answer.fields()
+            found, fields = answer.headers.get("ringkv-cluster"), answer.fields()
             self.headerless, self.used = found is None, time.monotonic()
             if found or "cluster_id" in fields or answer.problem():
                 return str(found or fields.get("cluster_id", "")), answer.status
@@ -85,20 +96,14 @@ class _Connection(http.client.HTTPConnection):
         self.cluster = cluster
 
     def _get(self, target: str, headers: Dict[str, str], timeout: float) -> _Answer:
-        if self.sock is None:
-            self.timeout = timeout
-            self.connect()
-        assert self.sock
-        self.sock.settimeout(timeout)
-        self.request("GET", target, headers=headers)
-        try:
-            response = self.getresponse()
-            answer = _Answer(response.status, response.headers, response.read())
-        except http.client.HTTPException as e:
-            raise OSError(f"it does not speak HTTP: {e!r}") from None
-        if self.sock is None:  # a proxy has closed it
-            self.connect()
-        return answer
+        sock = self.sock or self.connect(timeout)
+        sock.settimeout(timeout)
+        sock.sendall(_request_head("GET", target, self.authority, headers, None))
+        status, fields, body, reusable = _read_response(lambda: sock.recv(_PIECE))
+        if not reusable:  # a proxy closes it
+            self.close()
+            self.connect(timeout)
+        return _Answer(status, fields, body)
 
 
 class _Node:
@@ -157,7 +162,7 @@ class _Node:
                 return connection
             connection.close()
         connection = self.new()
-        connection.timeout = timeout = _share(deadline, 4, _CONNECT)
+        timeout = _share(deadline, 4, _CONNECT)
         try:
             if cluster:
                 connection.verify(cluster, headers, timeout)

@@ -35,6 +35,7 @@ _Omissible = Union[T, _Omitted]
 
 _OCTETS = "application/octet-stream"  # the media type of a value without one
 _HOLDER = "; ringkv-holder="  # with a random text, it ends the media type of an ephemeral key
+_PLAIN_PATH = re.compile(rb"[\w~-]+(?:[/.][\w~-]+)*")  # Most keys are like this, and need no escape in a path.
 _MAX_INT = 2**63 - 1  # nodes count with 64 bits
 
 
@@ -91,7 +92,12 @@ def _document(document: Document, what: str) -> Any:
 
 
 def _json_copy(document: Any, what: str) -> Any:
-    """A copy of any JSON value. A datetime becomes a string that fits an index's type time."""
+    """A copy of any JSON value."""
+    return _json_forms(document, what)[1]
+
+
+def _json_forms(document: Any, what: str) -> Tuple[bytes, Any]:
+    """The text of any JSON value, and a copy. A datetime becomes a string that fits an index's type time."""
 
     def convert(value: Any) -> str:
         if not isinstance(value, datetime):
@@ -99,12 +105,14 @@ def _json_copy(document: Any, what: str) -> Any:
         return _rfc3339(value, "a time in " + what)
 
     def unique(members: List[Tuple[str, Any]]) -> Dict[str, Any]:
-        if len(dict(members)) < len(members):
+        by_name = dict(members)
+        if len(by_name) < len(members):
             raise ValueError("two keys of a dict have the same text")
-        return dict(members)
+        return by_name
 
     try:
-        return json.loads(json.dumps(document, ensure_ascii=False, allow_nan=False, default=convert).encode(), object_pairs_hook=unique)
+        text = json.dumps(document, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=convert).encode()
+        return text, json.loads(text, object_pairs_hook=unique)
     except ValueError as e:
         raise InvalidRequestError(f"{what} cannot be written as JSON: {e}") from None
 
@@ -219,7 +227,10 @@ def _bounds(own: bytes, prefix: Data, start: Data, end: Data) -> Dict[str, Any]:
 
 def _path(base: str, prefix: bytes, key: Data) -> str:
     """The path of a key or lock. It has no //, . or .. segments, which proxies would normalise to the path of another key."""
-    path = urllib.parse.quote(_full(prefix, key), safe="/")
+    full = _full(prefix, key)
+    if _PLAIN_PATH.fullmatch(full):
+        return base + full.decode()
+    path = urllib.parse.quote(full, safe="/")
     return base + re.sub(r"(?<![^/.])\.|(?<![^/])/|/$", lambda found: f"%{ord(found[0]):X}", path)
 
 

@@ -109,7 +109,7 @@ class _Query:
 
     def _page(self, stored: str, members: Dict[str, str], deadline: float) -> Any:
         answer = _request_page(self._client, self._op, stored, members, deadline - time.monotonic())
-        self.index_id = answer.headers.get("Ringkv-Index", "")
+        self.index_id = answer.headers.get("ringkv-index", "")
         return answer.json()
 
     def _new_items(self, page: Any) -> List[Item]:

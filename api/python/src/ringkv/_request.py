@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import io
 import json
 import socket
 import ssl
@@ -12,8 +11,10 @@ from dataclasses import dataclass, field
 from typing import Any, Callable, Dict, Optional
 
 from ._answer import _Answer
-from ._connection import _Connection, _Node, _shut_down
+from ._connection import _PIECE, _Connection, _Node, _shut_down
 from ._deadlines import _GLANCE, _SILENCE, _TOTAL, _WRITE, _share
+from ._encoding import T
+from ._http import _read_response, _request_head
 
 
 class _GivenUp(Exception):
@@ -37,6 +38,7 @@ class _Request:
     absent: str = ""  # the code of a problem that is a result, too
     exchange: Optional[Callable[[_Connection, _Node, _Request, Dict[str, str], float], _Answer]] = None
     idempotency_key: str = ""  # as the caller names it
+    key: str = ""  # of a PUT, as the caller names it
     batch: bool = False
     timed: bool = False  # each attempt tells the node how much time is left
     reserve: float = 0.0  # see _reserve: that of the run_transaction which it commits
@@ -51,8 +53,8 @@ class _Request:
         return _TOTAL if self.total else _WRITE
 
 
-class _Guarded(io.RawIOBase):
-    """Stands in for a socket during one request. It waits until the limit, but only while the node answers health checks.
+class _Guarded:
+    """Uses a socket for one request. It waits until the limit, but only while the node answers health checks.
 
     A read is not worth that check: it ends after the first silence, and another node is asked.
     """
@@ -66,31 +68,28 @@ class _Guarded(io.RawIOBase):
         self._limit = min(deadline, time.monotonic() + longest + request.wait)
 
     def sendall(self, data: bytes) -> None:
-        rest = memoryview(data)
+        try:
+            if self._sock.gettimeout() != 0:
+                self._sock.settimeout(0)
+            sent = self._sock.send(data)  # Most requests fit at once. Without a timeout, that saves two system calls.
+        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            sent = 0
+        rest = memoryview(data)[sent:] if sent < len(data) else None
         while rest:
             rest = rest[self._wait_for(self._sock.send, rest) :]
 
-    def makefile(self, mode: str) -> io.BufferedReader:
-        return io.BufferedReader(self)
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        count = self._wait_for(self._sock.recv_into, buffer)
+    def receive(self) -> bytes:
+        data = self._wait_for(self._sock.recv, _PIECE)
         self._limit = max(self._limit, time.monotonic() + self._silence)  # a long answer may take its time while it flows
-        return count
+        return data
 
-    def close(self) -> None:
-        """Does nothing: http.client closes a socket before it has read the last answer."""
-
-    def _wait_for(self, transfer: Callable[[Any], int], buffer: Any) -> int:
-        request, check = self._request, time.monotonic() + self._silence
+    def _wait_for(self, transfer: Callable[[Any], T], argument: Any) -> T:
+        request, now = self._request, time.monotonic()
+        check = now + self._silence
         while True:
-            now = time.monotonic()
             self._sock.settimeout(max(0.001, min(check - now, self._limit - now, _GLANCE if request.stop else _SILENCE)))
             try:
-                return transfer(buffer)
+                return transfer(argument)
             except socket.timeout:
                 if time.monotonic() >= self._limit:
                     raise
@@ -102,29 +101,32 @@ class _Guarded(io.RawIOBase):
                 check = time.monotonic() + self._silence
                 if request.meanwhile:
                     request.meanwhile(self._node)
+            now = time.monotonic()
 
 
 def _exchange(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
 ) -> _Answer:
-    """Sends a request and reads the answer. Raises an OSError or HTTPException if none comes in time."""
-    sock, broken = connection.sock, False
-    connection.sock = _Guarded(sock, node, request, deadline)
+    """Sends a request and reads the answer. Raises an OSError if none comes in time."""
+    assert connection.sock
+    sock, broken = _Guarded(connection.sock, node, request, deadline), False
+    head, body = _request_head(request.method, request.target, connection.authority, headers, request.body), request.body or b""
     try:
-        try:
-            connection.request(request.method, request.target, request.body, headers)
-        except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
-            broken = True
-        response = connection.getresponse()
-        answer = _Answer(response.status, response.headers, response.read())
-    finally:
-        connection.sock = sock
+        if len(body) <= _PIECE:
+            sock.sendall(head + body)
+        else:
+            sock.sendall(head)
+            sock.sendall(body)
+    except (ConnectionError, ssl.SSLEOFError):  # the node may have answered before it closed, as a stopping one does
+        broken = True
+    status, fields, body, reusable = _read_response(sock.receive)
+    answer = _Answer(status, fields, body)
     if answer.status == 202 and request.stop:  # heartbeats, and then the lock, or a problem with the status
         try:
             answer.status = json.loads(answer.body).get("status", 201)
         except ValueError:
             raise ConnectionError("the wait for the lock was cut") from None
-    if response.will_close or broken:
+    if broken or not reusable:
         connection.close()
     else:
         node.keep(connection)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import http.client
 import math
 import os
 import re
@@ -134,7 +133,7 @@ class _Sender:
                 except (_NotRingkv, _WrongCluster) as e:  # the connection is idle again, or in use by another thread
                     node.failed()
                     call.no_answer(node, e)
-                except (OSError, http.client.HTTPException) as e:
+                except OSError as e:
                     connection.close()
                     node.failed(e)
                     call.no_answer(node, e)
@@ -149,7 +148,7 @@ class _Sender:
                         continue
                     node.answered()
                     if bulk:
-                        node.other_clients_at = time.monotonic() if answer.headers.get("Ringkv-Other-Clients") == "true" else -math.inf
+                        node.other_clients_at = time.monotonic() if answer.headers.get("ringkv-other-clients") == "true" else -math.inf
                     self._cluster.met, answer.node, answer.token = True, node.address, token
                     if self._credentials.replaced(token, answer.status) and call.may_use(self._credentials.token):
                         if request.wait:

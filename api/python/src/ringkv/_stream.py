@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import http.client
-import io
 import os
 import socket
 import ssl
@@ -12,8 +10,9 @@ from dataclasses import dataclass
 from typing import Dict, Optional
 
 from ._answer import _Answer
-from ._connection import _Connection, _Node, _shut_down
+from ._connection import _PIECE, _Connection, _Node, _shut_down
 from ._deadlines import _SILENCE, _share
+from ._http import _Chunks, _is_chunked, _read_head, _request_head
 from ._request import _Request
 
 _HEARTBEATS = 15.0  # a watch that is silent for so long is dead: nodes send something every 10 s
@@ -27,23 +26,22 @@ class _StreamAnswer(_Answer):
 def _open_stream(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
 ) -> _StreamAnswer:
-    """Opens a stream of events. http.client cannot read it: after a timeout it could not go on."""
-    stream = _Stream(connection, node)
+    """Opens a stream of events."""
+    sock = connection.sock
+    assert sock
     until = time.monotonic() + _share(deadline, 2, _SILENCE)
-    headers = {"Host": node.address, "Accept-Encoding": "identity", "Connection": "close", **headers}
-    lines = [f"{request.method} {request.target} HTTP/1.1", *(f"{k}: {v}" for k, v in headers.items())]
-    connection.sock.settimeout(_SILENCE)
-    connection.sock.sendall("\r\n".join(lines + ["", ""]).encode("latin-1"))
-    head = stream.until(b"\r\n\r\n", until)
-    if head is None:
-        raise socket.timeout("no answer in time")
-    line, _, fields = head.partition(b"\r\n")
-    status = line.split()[1:2]
-    if not status or not status[0].isdigit():
-        raise http.client.BadStatusLine(repr(line))
-    answer = _StreamAnswer(int(status[0]), http.client.parse_headers(io.BytesIO(fields + b"\r\n\r\n")), b"")
-    if answer.headers.get("Transfer-Encoding", "").lower() == "chunked":
-        stream.begin_chunks()
+
+    def receive() -> bytes:
+        if time.monotonic() >= until:
+            raise socket.timeout("no answer in time")
+        sock.settimeout(max(0.001, until - time.monotonic()))
+        return sock.recv(_PIECE)
+
+    sock.settimeout(_SILENCE)
+    sock.sendall(_request_head(request.method, request.target, connection.authority, {"Connection": "close", **headers}, None))
+    status, fields, received, _ = _read_head(receive)
+    stream = _Stream(connection, node, received, _is_chunked(fields))
+    answer = _StreamAnswer(status, fields, b"")
     if answer.status == 200:
         answer.stream = stream
     else:
@@ -55,17 +53,13 @@ def _open_stream(
 class _Stream:
     """Reads an answer without an end."""
 
-    def __init__(self, connection: _Connection, node: _Node) -> None:
+    def __init__(self, connection: _Connection, node: _Node, received: bytes, chunked: bool) -> None:
+        assert connection.sock
         self.node, self._connection, self._sock = node, connection, connection.sock
-        self._buffer = bytearray()
+        self._chunks = _Chunks() if chunked else None
+        self._buffer = self._chunks.decode(received) if self._chunks else bytearray(received)
         self._seen = 0  # no separator begins before this place in _buffer
         self._heard = time.monotonic()  # when the last byte was read
-        self._chunks: Optional[_Chunks] = None
-
-    def begin_chunks(self) -> None:
-        """Says that all which has not been read yet is in chunks."""
-        self._chunks = _Chunks()
-        self._buffer = self._chunks.decode(bytes(self._buffer))
 
     def inherited(self) -> bool:
         """Whether a parent process has opened it. Each would get a part of the bytes."""
@@ -118,7 +112,7 @@ class _Stream:
             raise ConnectionError("the node has ended the stream")
         self._sock.settimeout(max(0.0, min(timeout, self._heard + _HEARTBEATS - time.monotonic())))
         try:
-            data = self._sock.recv(65536)
+            data = self._sock.recv(_PIECE)
         except (socket.timeout, BlockingIOError, ssl.SSLWantReadError):
             if time.monotonic() >= self._heard + _HEARTBEATS:
                 raise socket.timeout("the node has become silent") from None
@@ -128,31 +122,3 @@ class _Stream:
         self._heard = time.monotonic()
         self._buffer += self._chunks.decode(data) if self._chunks else data
         return True
-
-
-class _Chunks:
-    """Decodes a body in chunks (RFC 9112, 7.1) that arrives in any pieces."""
-
-    def __init__(self) -> None:
-        self.ended = False
-        self._left = 0  # bytes of the current chunk
-        self._line = b""  # the beginning of a line between two chunks
-
-    def decode(self, piece: bytes) -> bytearray:
-        """Returns the data in the next piece."""
-        source, data = io.BytesIO(piece), bytearray()
-        while source.tell() < len(piece) and not self.ended:
-            if self._left:
-                part = source.read(self._left)
-                data += part
-                self._left -= len(part)
-                continue
-            self._line += source.readline()
-            if self._line.endswith(b"\n"):
-                size, self._line = self._line.partition(b";")[0].strip(), b""
-                if size.strip(b"0123456789abcdefABCDEF"):
-                    raise ConnectionError(f"{size[:20]!r} is not the size of a chunk")
-                if size:  # otherwise the line has ended a chunk
-                    self._left = int(size, 16)
-                    self.ended = self._left == 0
-        return data

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
-import uuid
 from dataclasses import dataclass
 from typing import Any, Dict, List, Mapping, Optional, TypeVar, Union
 
 from ._encoding import (
-    OMITTED, Data, Document, Seconds, _Omissible, _bounds, _bytes, _document, _from_json, _full, _given, _integers, _json_copy, _json_field,
-    _pointer, _quoted, _short, _strict_bounds, _text, _ttl, _utf8,
+    OMITTED, Data, Document, Seconds, _Omissible, _bounds, _bytes, _document, _from_json, _full, _given, _integers, _json_field,
+    _json_forms, _pointer, _quoted, _short, _strict_bounds, _text, _ttl, _utf8,
 )
 from ._errors import InvalidRequestError
 from ._hook import _hooked
+from ._idempotency import _idempotency_header, _new_idempotency_key
 from ._lock import Lock
 from ._protocols import _Requester
 from ._request import _Request
@@ -49,6 +48,10 @@ class _Op:
             return {"op": self.kind, **self.fields}
         value = {} if self.value is None else _json_field("value", self.value, "value")
         return {"op": self.kind, **_json_field("key", self.key and prefix + self.key, "key"), **value, **self.fields}
+
+    def subject(self, prefix: bytes) -> bytes:
+        """The full key, or the full prefix of the range."""
+        return (_from_json(self.fields, "prefix") or b"") if self.key is None else prefix + self.key
 
     def item(self, result: Mapping[str, Any]) -> Optional[Item]:
         """The key after this operation."""
@@ -150,8 +153,7 @@ class _Operations:
 
     def put_json(self: Ops, key: Data, value: Any, *, ttl: Optional[Seconds] = None, keep_ttl: bool = False) -> Ops:
         """Stores a dict, a list or any other value as JSON, with the content type application/json. A datetime needs a time zone."""
-        text = json.dumps(_json_copy(value, "value"), ensure_ascii=False, separators=(",", ":"))
-        return self.put(key, text, ttl=ttl, keep_ttl=keep_ttl, content_type="application/json")
+        return self.put(key, _json_forms(value, "value")[0], ttl=ttl, keep_ttl=keep_ttl, content_type="application/json")
 
     def delete(self: Ops, key: Data) -> Ops:
         """Deletes a key. It succeeds even if the key is absent."""
@@ -256,11 +258,9 @@ class _Operations:
             headers["Ringkv-Reservation"] = reservation
         write = idempotency_key is not None or any(o.kind not in ("get", "list") for o in self._then + (self._else or []))
         if idempotency_key is None and write and self._client._exactly_once:
-            idempotency_key = uuid.uuid4().hex
+            idempotency_key = _new_idempotency_key(self._client, (self._then or self._else or [])[0].subject(prefix))
         if idempotency_key is not None:
-            headers["Idempotency-Key"] = _checked(idempotency_key)
-            if prefix:  # as in the Go SDK
-                headers["Idempotency-Key"] = hashlib.sha256(idempotency_key.encode() + b"\0" + prefix).hexdigest()
+            headers["Idempotency-Key"] = _idempotency_header(prefix, idempotency_key)
         raw = json.dumps(body, ensure_ascii=False, separators=(",", ":")).encode()
         request = _Request(op, "POST", "/v1/txn", raw, headers, write, not write or "Idempotency-Key" in headers)
         request.idempotency_key = idempotency_key or ""
@@ -280,12 +280,6 @@ class _Operations:
 
 def _field_member(field: _Omissible[str]) -> Dict[str, str]:
     return {name: _pointer(pointer) for name, pointer in _given(field=field).items()}
-
-
-def _checked(idempotency_key: str) -> str:
-    if 1 <= len(idempotency_key) <= 256 and idempotency_key.isascii() and idempotency_key.isprintable():
-        return idempotency_key
-    raise InvalidRequestError(f"idempotency_key {idempotency_key!r:.80}: want 1 to 256 visible ASCII characters")
 
 
 class Txn(_Operations):
