@@ -2,6 +2,7 @@
 # Usage: scripts/compare-etcd.sh [TABLE...] [--rounds N] [--seconds N] [--keys LIST] [--rows LIST] [--only SYSTEM]
 #                                [--profiles DIR] [--plot FILE] [--cache DIR] [--commit COMMIT] [--nodes LIST] [--share N]
 #                                [--clients LIST] [--deadline DURATION] [--quota N] [--cores N] [--partitions LIST]
+#                                [--seed N] [--through LIST] [--size SIZE]
 #
 # Compares ringkv to etcd and PostgreSQL on this machine (Linux) and prints tables in Markdown. One program, scripts/tools/compare,
 # measures all: with the same keys, values and clients, in alternating rounds, on new clusters whose settings are the defaults.
@@ -44,6 +45,11 @@
 #                --rows idle,beside-update,beside-import,beside-delete; --clients 16
 #   claims       dispatchers that claim due jobs, beside PostgreSQL's SKIP LOCKED; --rows backlog,light,rare; --clients 2,8,32;
 #                backlog and light take two fifths of --seconds, and rare runs only with the first number of --clients
+#   breadth      each feature through each interface beside PostgreSQL, on small and large inputs that are drawn from --seed
+#                (default: a new one). --commit also uses the clients of that commit. One --keys sets the large number of records.
+#                --through http,sdk,python,asyncio,redis,cli,redis-server; --size small,large; --keys 1000000;
+#                --rows get,put,put-once,append,watch,patch,add,transfer,write16,lock,get-many,put-many,entries,consume,import,export,
+#                list,csv,du,count,total,backup,index,query-page,query,update-all,delete,restore
 #
 # The flags behind each table show its defaults. --deadline, such as 5s, limits each call of the Go SDK and of Python.
 # --quota, such as 0.25, gives each node of these tables that share of a core, and leaves out PostgreSQL. It needs root or a
@@ -67,7 +73,8 @@
 # of each ringkv node for each measurement in DIR, named by the second in which the measurement began.
 #
 # The first time it builds etcd, through the Go module proxy. It keeps all binaries in DIR (default: ringkv-compare in
-# $XDG_CACHE_HOME or ~/.cache). As root it installs the Debian packages postgresql and python3 if a table needs them.
+# $XDG_CACHE_HOME or ~/.cache). As root it installs the Debian packages that a table needs: postgresql, python3,
+# python3-redis and redis-server.
 # Data is in a temporary directory, in $TMPDIR if that is set, and is deleted at the end.
 set -euo pipefail
 called_in=$PWD
@@ -78,7 +85,7 @@ unset "${!ETCD_@}" "${!RINGKV_@}" # both as they are by default
 readonly server_version=v3.7.3
 readonly etcd_tables='goals operations sizes nodes values connections watchers listings orders scale'
 readonly own_tables='shop neighbors outage crowds callers hotkeys puts uncontended ledgers floods work totals pacing footprint bulk claims'
-readonly all_tables="$etcd_tables $own_tables"
+readonly all_tables="$etcd_tables $own_tables breadth"
 
 rounds=2
 seconds=5
@@ -104,7 +111,8 @@ parse_flags() {
 	while [ $# -gt 0 ]; do
 		case $1 in
 		-h | --help) usage && exit ;;
-		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients | --deadline | --quota | --cores | --partitions)
+		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients | --deadline | --quota | --cores | --partitions | \
+			--seed | --through | --size)
 			[ $# -ge 2 ] || die "$1 wants a value"
 			;;
 		-*) die "unknown flag $1; see --help" ;;
@@ -121,7 +129,7 @@ parse_flags() {
 		--keys) keys=$2 ;;
 		--only) only=$2 ;;
 		--commit) commit=$2 ;;
-		--rows | --nodes | --share | --clients | --deadline | --quota | --cores | --partitions) options+=("$1" "$2") ;;
+		--rows | --nodes | --share | --clients | --deadline | --quota | --cores | --partitions | --seed | --through | --size) options+=("$1" "$2") ;;
 		--profiles) options+=(-profiles "$(cd "$called_in" && mkdir -p "$2" && realpath "$2")") ;;
 		--plot) [[ $2 == /* ]] && plot=$2 || plot=$called_in/$2 ;;
 		--cache) [[ $2 == /* ]] && cache=$2 || cache=$called_in/$2 ;;
@@ -134,7 +142,7 @@ parse_flags() {
 	[[ $seconds =~ ^[1-9][0-9]?$ ]] || die "--seconds $seconds: want 1 to 99"
 	[[ $keys =~ ^[1-9][0-9]{0,7}(,[1-9][0-9]{0,7})*$ ]] || die "--keys $keys: want numbers up to 99999999, separated by commas"
 	[[ $only =~ ^(|etcd|ringkv)$ ]] || die "--only $only: want etcd or ringkv"
-	[ "$only" != etcd ] || ! wants "$own_tables" || die "--only etcd wants tables among $etcd_tables"
+	[ "$only" != etcd ] || ! wants "$own_tables breadth" || die "--only etcd wants tables among $etcd_tables"
 }
 
 require() {
@@ -215,6 +223,20 @@ build_commit() {
 	mv "$other.$$" "$other"
 }
 
+# build_clients_of_commit puts the clients of $commit beside a copy of its binary, and lets $other name that. The caller is today's.
+build_clients_of_commit() {
+	local caller=scripts/tools/compare/caller
+	mkdir -p "$work/clients" "$work/other-python"
+	git archive "$commit" | tar -x -C "$work/clients"
+	rm -rf "$work/clients/scripts"
+	mkdir -p "$work/clients/$caller"
+	cp -R "$caller/." "$work/clients/$caller"
+	await go -C "$work/clients" build -trimpath -o "$work/other-caller" "./$caller"
+	cp "$work/clients/api/python/ringkv.py" "$work/other-python"
+	cp "$other" "$work/other"
+	other=$work/other
+}
+
 install_package() {
 	if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
 		die "install the Debian package $1, or run this script as root on Debian"
@@ -245,7 +267,7 @@ if [ "$only" != ringkv ] && wants "$etcd_tables"; then
 	systems+=(-etcd "$etcd")
 	versions+=", etcd $server_version"
 fi
-if [ "$only" != ringkv ] && wants 'shop totals claims'; then
+if [ "$only" != ringkv ] && wants 'shop totals claims breadth'; then
 	find_postgres
 	systems+=(-postgres "$postgres")
 	versions+=", $("$postgres/postgres" --version)"
@@ -260,8 +282,16 @@ if [ "$only" != etcd ]; then
 fi
 if [ -n "$commit" ]; then
 	build_commit
-	systems+=(-other "$other")
 fi
+if wants breadth; then
+	/usr/bin/python3 -c 'import redis' 2>/dev/null || install_package python3-redis
+	command -v redis-server >/dev/null || install_package redis-server
+	build_here ringkv-caller scripts/tools/compare ./caller
+	mkdir "$work/ringkv-python"
+	cp api/python/ringkv.py "$work/ringkv-python"
+	[ -z "$commit" ] || build_clients_of_commit
+fi
+[ -z "$commit" ] || systems+=(-other "$other")
 build_here compare scripts/tools/compare .
 if [ -n "$plot" ]; then
 	await go -C scripts/tools/plot build -o "$work/plot" .

@@ -2487,8 +2487,8 @@ def _open_stream(
     connection: _Connection, node: _Node, request: _Request, headers: Dict[str, str], deadline: float
 ) -> _StreamAnswer:
     """Opens a stream of events."""
+    assert connection.sock
     sock = connection.sock
-    assert sock
     until = time.monotonic() + _share(deadline, 2, _SILENCE)
 
     def receive() -> bytes:

@@ -127,16 +127,6 @@ func (cfg *config) wants(loads ...string) bool {
 	return slices.ContainsFunc(loads, func(l string) bool { return slices.Contains(cfg.rows, l) })
 }
 
-func (cfg *config) setRows(list string) error {
-	cfg.rows = strings.Split(list, ",")
-	for _, row := range cfg.rows {
-		if !slices.Contains(strings.Split(allRows, ","), row) {
-			return fmt.Errorf("unknown row %q: want some of %s", row, allRows)
-		}
-	}
-	return nil
-}
-
 func (cfg *config) smallValues(ctx context.Context, t *table, c *cluster) error {
 	if !cfg.wants(loadPut, loadGet, loadSwap, loadAdd, loadRead16, loadWrite16) {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/signal"
 	"slices"
@@ -35,12 +36,15 @@ type config struct {
 	deadline   time.Duration // of a call through the Go SDK or Python, in the tables with shops; 0: the client's default
 	cores      int           // GOMAXPROCS of the nodes of the tables floods and work; 0: the default
 	postgres   string        // directory of PostgreSQL's programs; "": do not measure it
+	seed       uint64        // of the table breadth
+	through    []string      // its interfaces
+	inputSizes []string      // of "small" and "large"
 	python     string        // directory of the Python client
 }
 
 // allRows are the names for -rows.
-const allRows = goalRows + "," + shopRows + "," + floodRows + "," + workRows + "," + reportRows + "," + pacingRows + "," +
-	bulkRows + "," + claimRows
+var allRows = goalRows + "," + shopRows + "," + floodRows + "," + workRows + "," + reportRows + "," + pacingRows + "," +
+	bulkRows + "," + claimRows + "," + breadthRows()
 
 // warmup is the load's time before each measurement.
 const warmup = time.Second
@@ -65,8 +69,8 @@ func run(ctx context.Context) error {
 	flag.IntVar(&cfg.rounds, "rounds", 2, "rounds in which each system is measured; the tables have the medians")
 	cfg.sizes = []int{100_000, 1_000_000, 10_000_000}
 	flag.Func("keys", "numbers of keys for the table of sizes, separated by commas", setNumbers(&cfg.sizes))
-	cfg.rows = strings.Split(allRows, ",")
-	flag.Func("rows", "rows of the tables, separated by commas", cfg.setRows)
+	cfg.rows = slices.Compact(slices.Sorted(strings.SplitSeq(allRows, ",")))
+	flag.Func("rows", "rows of the tables, separated by commas", setSome(&cfg.rows))
 	flag.StringVar(&cfg.profiles, "profiles", "", "directory for a CPU profile of each ringkv node in each measurement")
 	flag.StringVar(&cfg.points, "points", "", "file for the table orders or scale as CSV, which scripts/tools/plot draws")
 	flag.Float64Var(&cfg.share, "share", 0.15, "share of a core for each node of the table scale")
@@ -79,6 +83,10 @@ func run(ctx context.Context) error {
 	flag.StringVar(&cfg.postgres, "postgres", "", "directory of PostgreSQL's programs; none: do not measure it")
 	flag.StringVar(&cfg.python, "python", "api/python", "directory of the Python client")
 	flag.Func("nodes", "clusters of the tables scale and shop, separated by commas; 3x3 is three clusters of three nodes", cfg.setShapes)
+	flag.Uint64Var(&cfg.seed, "seed", rand.Uint64N(1_000_000), "for the sizes and keys of the table breadth; default: a new one")
+	cfg.through, cfg.inputSizes = strings.Fields(knownInterfaces), []string{"small", "large"}
+	flag.Func("through", "interfaces of the table breadth, separated by commas", setSome(&cfg.through))
+	flag.Func("size", "of the inputs of the table breadth: small or large", setSome(&cfg.inputSizes))
 	flag.Parse()
 	cfg.duration = time.Duration(*seconds) * time.Second
 	if *etcdPath != "" {
@@ -125,8 +133,25 @@ func setNumbers(numbers *[]int) func(string) error {
 	}
 }
 
+// setSome returns the parser of a flag that selects some of the names in its default.
+func setSome(names *[]string) func(string) error {
+	all := *names
+	return func(list string) error {
+		*names = strings.Split(list, ",")
+		for _, name := range *names {
+			if !slices.Contains(all, name) {
+				return fmt.Errorf("unknown name %q: want some of %s", name, strings.Join(all, ","))
+			}
+		}
+		return nil
+	}
+}
+
 // measure makes the table called name.
 func (cfg *config) measure(ctx context.Context, name string) error {
+	if name == "breadth" {
+		return breadthTable(ctx, cfg)
+	}
 	make, found := map[string]func(context.Context, *config) (*table, error){
 		"goals":      goals,
 		"operations": operations, "sizes": sizes, "nodes": nodes, "values": values, "connections": connections, "watchers": watchers,
