@@ -84,6 +84,7 @@ func (s *step) garbageShare(n int) (share float64, err error) {
 	t, garbage := s.inputs[0], 0
 	c := newCursor(s.inputs, false, &err)
 	defer c.release()
+	defer s.lookups.close()
 	rng := rand.New(rand.NewPCG(t.id, s.readers.oldest()))
 	for i := range n {
 		if !c.useTable(0) || !c.seekByte(int((float64(i)+rng.Float64())/float64(n)*float64(t.index.at))) {
@@ -104,7 +105,7 @@ func (s *step) superseded(key []byte, commit uint64) bool {
 	if commit == first || string(key) == commitKey {
 		return false
 	}
-	newer, err := s.levels.get(nil, nil, key, commit, first, false)
+	newer, err := s.newest(nil, key, commit, first)
 	return err == nil && newer.Version > commit
 }
 

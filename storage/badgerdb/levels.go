@@ -122,17 +122,15 @@ func (l *levels) has(t *tableFile, level int) bool {
 	return len(rest) > 0 && rest[0] == t
 }
 
-// getOutside returns the newest version of key up to a commit, with a copy of its value, without some tables. Its Version is 0 if there
-// is none. It does not rely on newer versions being on lower levels: Badger's compactions within level 0 can mix old and new ones.
-func (l *levels) getOutside(without []*tableFile, key []byte, commit uint64) (y.ValueStruct, error) {
-	return l.get(nil, without, key, 0, commit, false)
+// newest returns the newest version of key up to a commit, with a copy of its value. Its Version is 0 if there is none. It does not rely on
+// newer versions being on lower levels: Badger's compactions within level 0 can mix old and new ones.
+func (l *levels) newest(key []byte, commit uint64) (y.ValueStruct, error) {
+	return l.get(nil, key, 0, commit, false)
 }
 
-// get is getOutside for the versions after a commit. If there is none, the result has that commit as its Version. The copy is in room if
+// get is newest for the versions after a commit. If there is none, the result has that commit as its Version. The copy is in room if
 // it fits. In the background it leaves the page cache as it is.
-func (l *levels) get(
-	room []byte, without []*tableFile, key []byte, after, commit uint64, background bool,
-) (newest y.ValueStruct, err error) {
+func (l *levels) get(room, key []byte, after, commit uint64, background bool) (newest y.ValueStruct, err error) {
 	newest.Version = after
 	versioned, hash := y.KeyWithTs(key, commit), y.Hash(key)
 	var (
@@ -141,7 +139,7 @@ func (l *levels) get(
 	)
 	search := func(run []*tableFile, last bool) {
 		t := run[0]
-		if t.maxVersion <= newest.Version || bytes.Compare(key, t.firstKey()) < 0 || slices.Contains(without, t) {
+		if t.maxVersion <= newest.Version || bytes.Compare(key, t.firstKey()) < 0 {
 			return
 		}
 		if c == nil {

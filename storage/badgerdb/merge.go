@@ -104,6 +104,12 @@ type step struct {
 	start, end []byte
 	replaced   []*tableFile // the tables of the target level in that range
 	inputs     []*tableFile // those and the merge's tables
+	lookups    lookups      // in levels; whoever calls newest closes them before it releases the levels
+}
+
+// newest returns the newest version of a key after one commit and up to another, as levels.get does.
+func (s *step) newest(without []*tableFile, key []byte, after, commit uint64) (y.ValueStruct, error) {
+	return s.lookups.newest(s.levels, without, key, after, commit)
 }
 
 // nextStep returns the step that begins with a key of the merge's tables. Tables that get no new versions stay as they are.
@@ -178,6 +184,7 @@ func (m *merger) runStep(s *step, last bool) error {
 func (m *merger) write(s *step) (written []*tableFile, err error) {
 	it := m.iterator(s.replaced, s.start)
 	defer it.Close()
+	defer s.lookups.close()
 	for s.contains(it) {
 		t, err := m.writeTable(it, s)
 		if err != nil {
@@ -262,13 +269,13 @@ func (s *step) needsDeletion(key []byte, commit uint64) bool {
 		return true
 	}
 	if view := s.readers.before(commit); view > 0 {
-		if kept, err := s.levels.getOutside(nil, key, view); err != nil || kept.Version > 0 {
+		if kept, err := s.newest(nil, key, 0, view); err != nil || kept.Version > 0 {
 			return true
 		}
 	}
-	if outside, err := s.levels.getOutside(s.inputs, key, commit); err != nil || outside.Version > 0 {
+	if outside, err := s.newest(s.inputs, key, 0, commit); err != nil || outside.Version > 0 {
 		return true
 	}
-	newest, err := s.levels.getOutside(s.replaced, key, commit)
+	newest, err := s.newest(s.replaced, key, 0, commit)
 	return err != nil || newest.Version > 0 && newest.Meta&metaDelete == 0
 }

@@ -85,7 +85,7 @@ func (r *RecoveryView) newest(key []byte) (found versions, err error) {
 		return found, err
 	}
 	defer l.release()
-	if found.verified, err = l.getOutside(nil, key, r.commit); err != nil {
+	if found.verified, err = l.newest(key, r.commit); err != nil {
 		return found, err
 	}
 	lost := r.tree.lossesSince(r.era)

@@ -49,7 +49,7 @@ func (v *view) WrittenTogether(keys [][]byte) (bool, error) {
 	defer l.release()
 	var commit uint64
 	for i, key := range keys {
-		found, err := l.getOutside(nil, key, v.commit)
+		found, err := l.newest(key, v.commit)
 		if err != nil || found.Version == 0 || i > 0 && found.Version != commit {
 			return false, err
 		}

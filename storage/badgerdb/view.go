@@ -59,7 +59,7 @@ func (v *view) getOnce(room, key []byte) ([]byte, error) {
 		return nil, err
 	}
 	defer l.release()
-	found, err := l.get(room, nil, key, 0, v.commit, v.background)
+	found, err := l.get(room, key, 0, v.commit, v.background)
 	if err != nil {
 		return nil, err
 	}
