@@ -108,6 +108,7 @@ func (p *Partition) singleCost(data []byte, was int) int {
 	}
 	vote := max(branches[0].results, branches[1].results) + conditions*resultOverhead + 2*(command.MaxKeyBytes+resultOverhead)
 	cost := max(branches[0].writes, branches[1].writes) + recordCost(participants, vote, was) + idempotencyCost(participants)
+	cost += responseCost(maxInlineBody)
 	return min(cost+p.overdueCost(data), engine.MaxApplyBytes+recordCost(participants, 0, was))
 }
 

@@ -93,7 +93,25 @@ func (a *txnApplier) single(level feature.Level) (*command.TxnReply, error) {
 	rec.protocol = ev.prepare.Protocol
 	r := a.reply(command.ReplyCommitted)
 	r.Decision, r.Vote = d, &ev.vote
-	return r, a.toCommitted(ev, d, a.p.meta.Clock, nil)
+	response := a.completeResponse(ev, d, cost)
+	if response != nil {
+		r.Reason = command.ReasonIdempotencyKeyAnswered
+	}
+	return r, a.toCommitted(ev, d, a.p.meta.Clock, response)
+}
+
+// completeResponse returns the response whose beginning a single has brought. It returns nil if there is none, or if the response is too
+// long for the record of the idempotency key or for the batch. A Commit then brings it. cost is that of the single without it.
+func (a *txnApplier) completeResponse(ev *evaluation, d command.Decision, cost int) []byte {
+	if len(a.t.Response) == 0 || a.overdueCost+cost+responseCost(maxInlineBody) > engine.MaxApplyBytes {
+		return nil
+	}
+	response := append(make([]byte, 0, 128), a.t.Response...)
+	response = command.AppendVote(append(response, byte(d)), new(ev.voteFor(d)))
+	if len(response) > maxInlineBody {
+		return nil
+	}
+	return response
 }
 
 // admit makes the keys of a Prepare ready for its evaluation, or returns a refusal.

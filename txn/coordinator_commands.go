@@ -3,6 +3,7 @@ package txn
 import (
 	"time"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/storage/command"
 )
 
@@ -113,6 +114,9 @@ func (c *Coordinator) newCommand(i int, id CommandID) Command {
 			prepare.Ordered = !c.lastAgentYields()
 		}
 		s.Txn.Prepare = &prepare
+		if c.plan.Protocol == command.OnePhase && prepare.IdempotencyKey != nil && c.cfg.Level >= feature.PlacedResponses {
+			s.Txn.Response = appendOutcomeHead(nil, new(c.outcomeHead()))
+		}
 		if c.phase == Preparing {
 			s.Deadline = c.prepareTimeout()
 			c.progress[i].lastTry = s.Deadline

@@ -154,6 +154,7 @@ func (c *Coordinator) handleCommitted(i int, r *command.TxnReply) {
 	}
 	p := &c.participants[i]
 	p.acked = true
+	p.responseStored = p.responseStored || r.Reason == command.ReasonIdempotencyKeyAnswered
 	if p.vote == nil {
 		p.vote = r.Vote
 	}

@@ -37,7 +37,7 @@ var (
 	ErrEmpty = errors.New("the transaction has no conditions and no operations")
 	// ErrNotFound is returned for an ID that no transaction has, or that belongs to a read-only or a forgotten one.
 	ErrNotFound = errors.New("no such transaction")
-	// ErrMalformed is returned for bytes that AppendOutcome did not write.
+	// ErrMalformed is returned for bytes that are no stored response.
 	ErrMalformed = errors.New("malformed outcome")
 )
 

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -10,7 +11,11 @@ import (
 	"github.com/ringkv/ringkv/storage/command"
 )
 
-const outcomeFormat = 1
+// The formats of a stored response. The numbers are on disk: append only.
+const (
+	outcomeFormat = 1
+	voteFormat    = 2 // since level 18: see appendOutcomeHead
+)
 
 var (
 	errFormat = errors.New("unknown format")
@@ -80,10 +85,39 @@ func appendOpResult(dst []byte, r *command.OpResult) []byte {
 	return command.AppendRangeResult(codec.AppendBytes(dst, r.Value), r)
 }
 
-// DecodeOutcome decodes what AppendOutcome wrote. Other input gives ErrMalformed. Values alias b. Outcome.SetKeys adds the keys.
+// appendOutcomeHead encodes what the outcome of a transaction in one phase has before its vote. The group appends the decision in one byte,
+// and the vote: see command.Txn.Response.
+func appendOutcomeHead(dst []byte, head *Outcome) []byte {
+	dst = binary.AppendUvarint(append(dst, voteFormat), uint64(head.Attempts))
+	dst = codec.AppendBytes(dst, []byte(head.ID))
+	return binary.AppendUvarint(dst, uint64(head.Participants[0]))
+}
+
+// decodeVotedOutcome decodes what follows the format of appendOutcomeHead.
+func decodeVotedOutcome(d *command.Decoder) (*Outcome, error) {
+	head := Outcome{Protocol: command.OnePhase, Attempts: d.Uint32()}
+	head.ID = string(d.Bytes())
+	head.Participants = []ring.PartitionID{d.Partition()}
+	decision := command.Decision(d.Enum(byte(command.DecideNothing)))
+	if decision == command.Undecided {
+		d.Fail(errZero)
+	}
+	vote, err := command.DecodeVote(d.Rest)
+	if err := cmp.Or(d.Err, err); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
+	}
+	return AssembleOutcome(head, decision, []*command.Vote{vote}), nil
+}
+
+// DecodeOutcome decodes the stored response of an idempotency key. Other input gives ErrMalformed. Values alias b. Outcome.SetKeys adds the
+// keys.
 func DecodeOutcome(b []byte) (*Outcome, error) {
 	d := command.NewDecoder(b)
-	if d.Byte() != outcomeFormat {
+	switch d.Byte() {
+	case outcomeFormat:
+	case voteFormat:
+		return decodeVotedOutcome(&d)
+	default:
 		d.Fail(errFormat)
 	}
 	flags := d.Enum(outcomeTruncated)

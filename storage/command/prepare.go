@@ -43,6 +43,11 @@ func (p *Prepare) Writes() bool {
 	return false
 }
 
+// isWhole reports whether p is all of a transaction with an idempotency key. Its vote then has all that the response needs.
+func (p *Prepare) isWhole() bool {
+	return p.IdempotencyKey != nil && p.Protocol == OnePhase && len(p.Participants) == 1
+}
+
 // Level returns the lowest feature level that understands p.
 func (p *Prepare) Level() feature.Level {
 	level := max(OpsLevel(p.Then), OpsLevel(p.Else))

@@ -254,7 +254,12 @@ type Txn struct {
 	Ballot   Ballot   // KindPropose, KindInquire
 	Decision Decision // KindDecide, KindCommit: the branch; KindPropose: the proposed decision
 	Final    bool     // KindAbort: there will be no further attempt
-	Response []byte   // KindCommit: stored with the idempotency key; nil if that is not here or the response is not known yet
+
+	// Response of a KindCommit is stored with the idempotency key. It is nil if that is not here, or the response is not known yet.
+	//
+	// A KindSingle in one phase may have the beginning of the response, from feature.PlacedResponses on. The group appends its decision
+	// and its vote, and stores that if it is short. The transaction then needs no second entry.
+	Response []byte
 }
 
 // ConditionResult is the result of a condition.
@@ -351,7 +356,7 @@ type TxnReply struct {
 	Attempt    Attempt
 	Sealed     bool // no, ack of an abort: no attempt will ever be prepared here; an ack without it may be of a forgotten transaction
 	Superseded bool
-	Reason     Reason
+	Reason     Reason        // committed: ReasonIdempotencyKeyAnswered if the single has stored the response
 	Decision   Decision      // committed: the executed branch
 	Vote       *Vote         // yes, promise; committed: without the results of the other branch
 	Holder     *InDoubtTxn   // no because of a conflict or a busy idempotency key, blocked: a transaction that is in the way

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/ringkv/ringkv/internal/codec"
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -47,6 +48,9 @@ func TxnCommand(k Kind, t *Txn) []byte {
 	if t.Prepare != nil {
 		c.Level = t.Prepare.Level()
 	}
+	if k == KindSingle && len(t.Response) > 0 {
+		c.Level = max(c.Level, feature.PlacedResponses)
+	}
 	return Append(nil, &c)
 }
 
@@ -88,7 +92,11 @@ func appendTxn(dst []byte, k Kind, t *Txn) []byte {
 	dst = appendTxnHeader(dst, t)
 	switch k {
 	case KindPrepare, KindSingle:
-		return AppendPrepare(dst, t.Prepare)
+		dst = AppendPrepare(dst, t.Prepare)
+		if k == KindSingle && len(t.Response) > 0 {
+			dst = codec.AppendBytes(dst, t.Response)
+		}
+		return dst
 	case KindDecide:
 		return append(dst, byte(t.Decision))
 	case KindPropose:
@@ -113,6 +121,9 @@ func (d *Decoder) txn(k Kind, t *Txn) {
 	switch k {
 	case KindPrepare, KindSingle:
 		d.prepare(t.Prepare)
+		if k == KindSingle && len(d.Rest) > 0 {
+			t.Response = d.NonEmpty()
+		}
 	case KindDecide:
 		t.Decision = d.Decision()
 	case KindPropose:
@@ -205,7 +216,7 @@ func (d *Decoder) prepare(p *Prepare) {
 	}
 }
 
-// PrepareBody returns the encoded Prepare in an encoded prepare or single.
+// PrepareBody returns the encoded Prepare in an encoded prepare. In a single, the beginning of a response may follow it.
 func PrepareBody(cmd []byte) []byte { return cmd[rejectReasonOffset:] }
 
 // DecodePrepare decodes what PrepareBody returned. It aliases b.

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/ring"
 )
 
@@ -47,6 +48,9 @@ func (c *Command) validTxn() bool {
 		return t.ID.Seq == 0 && t.Attempt == 0 && t.Primary == 0 && t.Watermark == 0
 	}
 	if t.ID.Seq == 0 || t.ID.Seq > MaxSeq || t.Attempt == 0 || t.Attempt == Sealed {
+		return false
+	}
+	if c.Kind == KindSingle && len(t.Response) > 0 && (c.Level < feature.PlacedResponses || !t.Prepare.isWhole()) {
 		return false
 	}
 	switch c.Kind {
