@@ -3,6 +3,7 @@ package server_test
 import (
 	"bytes"
 	"errors"
+	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/ringkv/ringkv/api/server"
 	"github.com/ringkv/ringkv/cluster"
 	"github.com/ringkv/ringkv/cluster/backup/backupfile"
+	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 	"github.com/ringkv/ringkv/internal/test/testnet"
 	"github.com/ringkv/ringkv/storage/command"
 )
@@ -55,7 +57,9 @@ func TestRestoreRevivesNoExpiredKey(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testnet.Virtual(t, func(t *testing.T) {
 				n := startNode(t, cluster.Config{Partitions: 1})
-				s := nodeServer(t, server.Config{}, n, nil)
+				txns := wholenode.StartTxns(n, slog.New(slog.DiscardHandler))
+				t.Cleanup(txns.Close)
+				s := nodeServer(t, server.Config{}, n, txns)
 				if c.age != 0 {
 					c.header.Created = time.Now().Truncate(time.Second).Add(-c.age)
 				}

@@ -94,7 +94,7 @@ func (r *Restorer) write(ctx context.Context, s *selection, survey *liverestore.
 	restore, err := liverestore.New(ctx, liverestore.Config{
 		Cluster: live, Groups: groups, Source: survey, Effects: opts.Effects, IgnoreGroups: opts.IgnoreGroups,
 		Prefix: string(s.prefix), Into: string(s.into), BackupPrefix: string(s.header.Prefix),
-		Workers: live.writers, TempDir: r.cfg.DataDir, CheckSpace: func() error { return checkSpace(r.cfg.DiskUsage) },
+		Workers: importJournals * r.cfg.readsAtOnce(), TempDir: r.cfg.DataDir, CheckSpace: func() error { return checkSpace(r.cfg.DiskUsage) },
 	})
 	if err != nil {
 		return Restored{}, err

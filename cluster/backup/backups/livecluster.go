@@ -1,14 +1,15 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/ringkv/ringkv/cluster/backup/liverestore"
@@ -17,6 +18,7 @@ import (
 	"github.com/ringkv/ringkv/cluster/replication/worker"
 	"github.com/ringkv/ringkv/cluster/requests/keys"
 	"github.com/ringkv/ringkv/cluster/requests/listing"
+	"github.com/ringkv/ringkv/internal/batches"
 	"github.com/ringkv/ringkv/internal/codec"
 	"github.com/ringkv/ringkv/internal/feature"
 	"github.com/ringkv/ringkv/internal/keyformat"
@@ -27,13 +29,12 @@ import (
 )
 
 const (
-	importWriters = 64               // keys that are written at the same time; more at a distance, see readsAtOnce
-	importBytes   = 8 << 20          // of their values
-	importRetries = 30 * time.Second // for one request
+	importJournals = 64               // that are written at the same time; more at a distance, see readsAtOnce
+	importRetries  = 30 * time.Second // for one request
 
-	// importTxnKeys is how many keys of transactions take the place of one writer. No admission limits them, and the requests of clients
-	// wait behind them in the log.
-	importTxnKeys = 16
+	// importKeys is how many keys are written at the same time; more at a distance too. No admission limits them, and the
+	// requests of clients wait behind them in the log.
+	importKeys = 1024
 
 	// importPageKeys and importPageBytes limit a page of entries. Each journal in progress holds one.
 	importPageKeys  = 500
@@ -45,20 +46,21 @@ type Transactor interface {
 	Transact(ctx context.Context, r *txn.Request) (*txn.Outcome, error)
 }
 
-// SetTransactor lets imports write the counter of a journal together with its entries.
+// SetTransactor gives imports the coordinator of their transactions.
 func (r *Restorer) SetTransactor(t Transactor) { r.txns.Store(t) }
 
 // liveCluster implements liverestore.Cluster for one import.
 type liveCluster struct {
-	cfg     *Config
-	txns    Transactor // nil if the node coordinates no transactions
-	writers int
-	room    *semaphore.Weighted // importBytes, shared by all writes
+	cfg      *Config
+	txns     Transactor // nil if the node coordinates no transactions
+	roomKeys int64
+	room     *semaphore.Weighted // roomKeys, shared by all transactions
 }
 
 func (r *Restorer) newLiveCluster() *liveCluster {
 	txns, _ := r.txns.Load().(Transactor)
-	return &liveCluster{cfg: &r.cfg, txns: txns, writers: importWriters * r.cfg.readsAtOnce(), room: semaphore.NewWeighted(importBytes)}
+	roomKeys := int64(importKeys * r.cfg.readsAtOnce())
+	return &liveCluster{cfg: &r.cfg, txns: txns, roomKeys: roomKeys, room: semaphore.NewWeighted(roomKeys)}
 }
 
 // Get implements liverestore.Cluster.
@@ -101,94 +103,123 @@ func (c *liveCluster) list(ctx context.Context, list listing.List) (page listing
 // Write implements liverestore.Cluster. It replaces no key, so it meets no protected one.
 func (c *liveCluster) Write(ctx context.Context, items iter.Seq2[liverestore.Item, error], _ func(string)) (liverestore.Counts, error) {
 	var written, size, skipped atomic.Uint64
-	g, ctx := errgroup.WithContext(ctx)
-	create := func(it liverestore.Item) error {
-		ok, unsure, err := c.put(ctx, it)
-		switch {
-		case err != nil:
-		case ok || unsure: // a retry finds the key that an earlier attempt has written
-			written.Add(1)
+	send := func(batch []liverestore.Item) error {
+		created, err := c.create(ctx, batch)
+		for _, it := range created {
 			size.Add(uint64(len(it.Key) + len(it.Value)))
-		default:
-			skipped.Add(1)
+		}
+		written.Add(uint64(len(created)))
+		if err == nil {
+			skipped.Add(uint64(len(batch) - len(created)))
 		}
 		return err
 	}
-	g.Go(func() error {
+	partitions := c.cfg.Router.Ring()
+	locate := func(it liverestore.Item) (int, int) {
+		return int(partitions.Partition([]byte(it.Key))), len(it.Key) + len(it.Value)
+	}
+	err := batches.Send(partitions.Partitions(), locate, send, func(add func(liverestore.Item) error) error {
 		for it, err := range items {
-			weight := int64(min(max(len(it.Value), importBytes/c.writers), importBytes))
 			if err == nil {
-				err = c.room.Acquire(ctx, weight)
+				err = add(it)
 			}
 			if err != nil {
 				return err
 			}
-			g.Go(func() error {
-				defer c.room.Release(weight)
-				return create(it)
-			})
 		}
 		return nil
 	})
-	err := g.Wait()
 	return liverestore.Counts{Keys: written.Load(), Bytes: size.Load(), Skipped: skipped.Load()}, err
+}
+
+// create writes those items of one partition whose keys are absent, and returns them. A refusal names the keys that exist, and the next
+// transaction leaves those out. If all exist after an unknown outcome, the attempt before has probably written them.
+func (c *liveCluster) create(ctx context.Context, batch []liverestore.Item) (created []liverestore.Item, _ error) {
+	for len(batch) > 1 {
+		outcome, unsure, err := c.transact(ctx, createRequest(batch))
+		switch {
+		case err != nil:
+			return nil, err
+		case outcome.Decision == command.DecideThen, unsure && len(outcome.Failed) == len(batch):
+			return batch, nil
+		case len(outcome.Failed) == 0 || outcome.Failed[0].In != txn.InIf:
+			return nil, cmp.Or(outcome.Protected(), fmt.Errorf("the transaction with the key %q has failed", batch[0].Key))
+		}
+		batch = slices.Clone(batch)
+		for _, f := range slices.Backward(outcome.Failed) {
+			batch = slices.Delete(batch, int(f.Index), int(f.Index)+1)
+		}
+	}
+	if len(batch) == 0 {
+		return nil, nil
+	}
+	ok, unsure, err := c.put(ctx, batch[0]) // its value may be too large for a transaction
+	if err != nil || !ok && !unsure {
+		return nil, err
+	}
+	return batch, nil
+}
+
+// createRequest returns the transaction that writes items if all their keys are absent. Its conditions are in the order of the items.
+func createRequest(items []liverestore.Item) *txn.Request {
+	r := &txn.Request{If: make([]command.TxnCondition, len(items)), Then: make([]command.TxnOp, len(items))}
+	for i, it := range items {
+		key := []byte(it.Key)
+		r.If[i] = command.TxnCondition{Test: command.TestAbsent, Key: key}
+		r.Then[i] = command.TxnOp{Kind: command.OpPut, Key: key, Value: it.Value, ContentType: []byte(it.ContentType)}
+		if it.TTL > 0 {
+			r.Then[i].TTL = command.Millis(it.TTL.Milliseconds()) + 1 // the clock of a partition is rounded down
+		}
+	}
+	return r
 }
 
 // Extend implements liverestore.Cluster.
 func (c *liveCluster) Extend(ctx context.Context, counter liverestore.Item, entries []liverestore.Item) (bool, error) {
-	if c.txns == nil {
-		return false, fmt.Errorf("%w: this node does not run transactions yet", router.ErrUnavailable)
-	}
-	ok, err := c.transact(ctx, c.extendRequest(counter, entries))
+	outcome, _, err := c.transact(ctx, c.extendRequest(counter, entries))
 	if len(entries) != 1 || !errors.Is(err, txn.ErrTooLarge) {
-		return ok, err
+		return err == nil && outcome.Decision == command.DecideThen, err
 	}
 	if counter.Version == 0 { // a put has written this entry, which is too large for a transaction
 		if ok, err := c.Extend(ctx, counter, nil); !ok {
 			return false, err
 		}
 	}
-	ok, _, err = c.put(ctx, entries[0])
+	ok, _, err := c.put(ctx, entries[0])
 	return ok, err
 }
 
 func (c *liveCluster) extendRequest(counter liverestore.Item, entries []liverestore.Item) *txn.Request {
-	var r txn.Request
 	protects := c.cfg.Level() >= feature.ProtectedKeys
-	if key := []byte(counter.Key); counter.Version == 0 {
-		entries, r.Managed = append([]liverestore.Item{counter}, entries...), protects
-	} else {
-		number, _ := counter.Number()
-		r.If = append(r.If, command.TxnCondition{Test: command.TestBounds, Key: key, Min: &number})
-		if protects && keyformat.IsProtected(counter.ContentType) {
-			r.If = append(r.If, command.TxnCondition{Test: command.TestContentType, Key: key, Value: []byte(counter.ContentType)})
-		}
+	if counter.Version == 0 {
+		r := createRequest(append([]liverestore.Item{counter}, entries...))
+		r.Managed = protects
+		return r
 	}
-	for _, w := range entries {
-		key := []byte(w.Key)
-		r.If = append(r.If, command.TxnCondition{Test: command.TestAbsent, Key: key})
-		put := command.TxnOp{Kind: command.OpPut, Key: key, Value: w.Value, ContentType: []byte(w.ContentType)}
-		if w.TTL > 0 {
-			put.TTL = command.Millis(w.TTL.Milliseconds()) + 1 // the clock of a partition is rounded down
-		}
-		r.Then = append(r.Then, put)
+	r, key := createRequest(entries), []byte(counter.Key)
+	number, _ := counter.Number()
+	r.If = append(r.If, command.TxnCondition{Test: command.TestBounds, Key: key, Min: &number})
+	if protects && keyformat.IsProtected(counter.ContentType) {
+		r.If = append(r.If, command.TxnCondition{Test: command.TestContentType, Key: key, Value: []byte(counter.ContentType)})
 	}
-	return &r
+	return r
 }
 
-// transact reports whether the conditions of a transaction have held. They also keep a retry from writing twice.
-func (c *liveCluster) transact(ctx context.Context, r *txn.Request) (ok bool, err error) {
-	weight := min(int64(len(r.Then)*importBytes/(c.writers*importTxnKeys)), importBytes)
+// transact runs a transaction whose conditions keep a retry from writing twice. unsure is as in retry.
+func (c *liveCluster) transact(ctx context.Context, r *txn.Request) (outcome *txn.Outcome, unsure bool, err error) {
+	if c.txns == nil {
+		return nil, false, fmt.Errorf("%w: this node does not run transactions yet", router.ErrUnavailable)
+	}
+	weight := min(int64(len(r.Then)), c.roomKeys)
 	if err := c.room.Acquire(ctx, weight); err != nil {
-		return false, err
+		return nil, false, err
 	}
 	defer c.room.Release(weight)
-	_, err = retry(ctx, func(ctx context.Context) error {
-		outcome, err := c.txns.Transact(ctx, r)
-		ok = err == nil && outcome.Decision == command.DecideThen
+	unsure, err = retry(ctx, func(ctx context.Context) (err error) {
+		outcome, err = c.txns.Transact(ctx, r)
 		return asWriteError(err)
 	})
-	return ok, err
+	return outcome, unsure, err
 }
 
 // asWriteError adds to the error of a transaction the sentinel that the write of a single key would return.
