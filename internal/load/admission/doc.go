@@ -7,8 +7,9 @@
 //     takes without queues, so distance and slow disks do not lower the rate.
 //  2. Equal part. A request also starts if its client then has at most an equal part of the bound. So a modest client does not wait for the
 //     end of another client's large request.
-//  3. Size. A request of up to 16 units counts as at most 4, because small requests get cheaper in batches. No share exceeds the bound
-//     divided by the cores, of which at least two count. So no request is too large to start, and large requests use all cores.
+//  3. Size. A request of up to 16 units counts as at most 4, because small requests get cheaper in batches. A transaction of up to 64 units
+//     counts a quarter. No share exceeds the bound divided by the cores, of which at least two count. So no request is too large to start,
+//     and large requests use all cores.
 //  4. Turns. The client with the least work running goes next. The names of a client take turns, and so do its kinds of request.
 //  5. Waiting is no work. A share ends with its request, by Share.Release, or when it expires. The request then goes on, and never queues
 //     again.

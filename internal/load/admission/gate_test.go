@@ -168,6 +168,23 @@ func TestSmallRequestsRunInDeeperQueues(t *testing.T) {
 	}
 }
 
+func TestTransactionsOfSomePartitionsRunInDeeperQueues(t *testing.T) {
+	for work, want := range map[float64]int{10: testBound / smallShare, 40: testBound / 10, smallTxnWork + 1: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			g, starts := newGate(), make(chan started, testBound)
+			for range cap(starts) {
+				sendWith(t, g, starts, "", Request{Client: token("app"), Kind: Txn, Work: work})
+			}
+			if len(starts) != want {
+				t.Errorf("%d transactions of %v units run at once, want %d", len(starts), work, want)
+			}
+			for range cap(starts) {
+				(<-starts).End(work)
+			}
+		})
+	}
+}
+
 // runLoop has so many callers of a client send requests that each take a time, until ctx ends. It returns the work that has started.
 func runLoop(ctx context.Context, g *Gate, r Request, callers int, work float64, takes time.Duration) (total *atomic.Int64, wait func()) {
 	total = new(atomic.Int64)

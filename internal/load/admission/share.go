@@ -81,17 +81,22 @@ func (s *Share) isHeldByLimit(now time.Duration) bool {
 }
 
 // A request of up to smallWork has a share of at most smallShare. Such requests get much cheaper if many share system calls, messages and
-// fsyncs. Deep queues of larger ones only add delay.
+// fsyncs. Deep queues of larger ones only add delay. A transaction of up to smallTxnWork has the same discount, because it may be a small
+// request in each of its partitions.
 const (
-	smallWork  = 16
-	smallShare = 4
+	smallWork    = 16
+	smallShare   = 4
+	smallTxnWork = 64
 )
 
 // sizeOf returns the share that s would get.
 func (g *Gate) sizeOf(s *Share) int64 {
 	size := max(int64(math.Ceil(s.estimate())), 1)
-	if size <= smallWork {
+	switch {
+	case size <= smallWork:
 		size = min(size, smallShare)
+	case size <= smallTxnWork && s.kind == Txn:
+		size = size * smallShare / smallWork
 	}
 	return min(size, g.largest)
 }
