@@ -106,7 +106,7 @@ func prepareDataset(ctx context.Context, s subject, d *dataset, f *feature, from
 	return awaitCleanup(ctx, s, idle, from == indexed || to == absent)
 }
 
-// measure uses a feature through one interface. The servers' CPU time includes the cleanup, less what they use when idle meanwhile.
+// measure uses a feature through one interface. The servers' CPU time includes the cleanup, less what they would use if idle.
 func (b *breadthRun) measure(ctx context.Context, s subject, f *feature, d *dataset, through string, idle float64) error {
 	b.jobs++
 	j := d.Job
@@ -115,6 +115,11 @@ func (b *breadthRun) measure(ctx context.Context, s subject, f *feature, d *data
 		j.Seconds = b.cfg.duration.Seconds()
 	}
 	c := s.servers()
+	if b, ok := s.(*build); ok && f.name == "consume" {
+		if err := cmp.Or(b.client.CreateGroup(ctx, j.Group()), awaitCleanup(ctx, s, idle, false)); err != nil {
+			return err
+		}
+	}
 	before, err := c.cpu()
 	if err != nil {
 		return err
@@ -128,14 +133,14 @@ func (b *breadthRun) measure(ctx context.Context, s subject, f *feature, d *data
 	done, err := s.use(ctx, d, &j)
 	r := &result{ops: done.Operations, elapsed: done.Elapsed, clientCPU: done.CPU, max: longestWait()}
 	if err == nil && f.writes {
-		err = awaitCleanup(ctx, s, idle, f.leaves == absent)
+		err = awaitCleanup(ctx, s, idle, f.leaves == absent || f.name == "update-all")
 	}
 	after, errCPU := c.cpu()
 	if err := errors.Join(err, errCPU); err != nil {
 		return err
 	}
 	r.serverCPU, r.busiestCPU = after.since(before)
-	waited := time.Duration(idle * float64(time.Since(began)-done.Elapsed))
+	waited := time.Duration(idle * float64(time.Since(began)))
 	r.serverCPU, r.busiestCPU = r.serverCPU-waited, r.busiestCPU-waited/localNodes
 	if through == "" {
 		r.busiestCPU = after[0] - before[0] - waited/localNodes // the primary

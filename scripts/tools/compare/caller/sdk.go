@@ -82,16 +82,15 @@ func sdkSteps(ctx context.Context, c *client.Client, j *job.Job) map[string]step
 	}
 }
 
-// consume creates a group, and runs one worker until it has handled all entries. Each entry adds to a counter of its journal.
+// consume runs one worker until it has handled all entries. Each entry adds to a counter of its journal.
 func consume(ctx context.Context, c *client.Client, j *job.Job) (int, error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var mu sync.Mutex
 	handled := make(map[string]bool) // a handler may run again for an entry
-	effects := j.Scratch + "handled/"
-	g := client.Group{Journals: j.Prefix, Positions: j.Scratch + "group/", Effects: []string{effects}}
+	g := j.Group()
 	err := c.Consume(ctx, g, func(_ context.Context, tx *client.Tx, e client.GroupEntry) error {
-		tx.Add(effects+e.Journal, 1)
+		tx.Add(g.Effects[0]+e.Journal, 1)
 		mu.Lock()
 		defer mu.Unlock()
 		handled[client.EntryKey(e.Journal, e.Position.Number)] = true

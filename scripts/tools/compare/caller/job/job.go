@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+
+	"github.com/ringkv/ringkv/api/client"
 )
 
 // Job is the use of one feature through one interface.
@@ -38,6 +40,11 @@ const (
 	PageRecords = 50
 	WideKeys    = 16 // of write16
 )
+
+// Group returns the consumer group of a job. It exists before the job runs.
+func (j *Job) Group() client.Group {
+	return client.Group{Journals: j.Prefix, Positions: j.Scratch + "group/", Effects: []string{j.Scratch + "handled/"}}
+}
 
 // Random returns the random numbers of a job. All interfaces in Go draw the same.
 func (j *Job) Random() *rand.Rand { return rand.New(rand.NewPCG(j.Seed, 0)) }
