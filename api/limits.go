@@ -62,6 +62,10 @@ const (
 	// HeaderLevel is the cluster's feature level as far as the node knows it, decimal. Nodes of 0.9.0 do not send it.
 	HeaderLevel = "Ringkv-Level"
 
+	// HeaderLongPage, with the value "true", says that the sender of a listing with a cursor wants at least LongPageItems further items. The
+	// page may then have so many, whatever its limit. That costs the nodes less for each item. Nodes of 0.9.0 ignore it.
+	HeaderLongPage = "Ringkv-Long-Page"
+
 	// HeaderTimeoutMs shortens the timeout of a write, transaction, batch or query: milliseconds, decimal. It is no part of the request
 	// that an idempotency key names, so each attempt may have another value.
 	// With a GET it shortens only the wait for admission.
@@ -141,6 +145,7 @@ const (
 	DefaultMaxValueBytes = 1 << 20 // configurable on the nodes
 	MaxContentTypeBytes  = 256
 	MaxListLimit         = 1000
+	LongPageItems        = 8 * MaxListLimit // see HeaderLongPage
 	DefaultListLimit     = 100
 	MinTimeout           = time.Millisecond // of a request for keys
 	MaxTimeout           = time.Minute

@@ -142,8 +142,14 @@ func (s *scan) stopAt(key []byte) {
 	}
 }
 
+// usualItems is about what one partition has of a long page.
+const usualItems = 24
+
 func (s *scan) add(it Item) error {
 	size := s.fieldBytes + len(it.Key) + len(it.Value)
+	if len(s.items) == 1 { // most scans that find two items find many
+		s.items = slices.Grow(s.items, min(s.o.Limit, usualItems))
+	}
 	s.items, s.count, s.size = append(s.items, it), s.count+1, s.size+size
 	if s.o.Admit == nil {
 		return nil

@@ -58,10 +58,25 @@ func ScanIndex(v engine.View, o IndexScanOptions) (items []IndexedItem, next []b
 	default:
 		err = s.run(v, layout.IndexPartition, s.step)
 	}
-	if errors.Is(err, engine.ErrCorrupt) {
-		err = fmt.Errorf("%w: %s", ErrNoIndex, err.Error())
+	return s.result(unusableIfCorrupt(err))
+}
+
+// PassIndex steps over so many entries of the key index in the range and the direction of o, and reads no item. It returns the number of
+// entries that it has passed, and where a scan would continue; nil at the end of the range. Errors: as ScanIndex.
+func PassIndex(v engine.View, o ScanOptions, entries int) (passed int, next []byte, err error) {
+	if indexPhase(v) < layout.IndexComplete {
+		return 0, nil, ErrNoIndex
 	}
-	return s.result(err)
+	s := newIndexScan(v, &IndexScanOptions{ScanOptions: o, MaxEntries: entries})
+	err = s.run(v, layout.IndexPartition, func(k, _ []byte) (bool, error) { return s.admitEntry(k[layout.PrefixBytes:]), nil })
+	return entries - s.left, s.next, unusableIfCorrupt(err)
+}
+
+func unusableIfCorrupt(err error) error {
+	if errors.Is(err, engine.ErrCorrupt) {
+		return fmt.Errorf("%w: %s", ErrNoIndex, err.Error())
+	}
+	return err
 }
 
 // indexScan is a running ScanIndex. It passes the items of the entries to a scan, and sets the scan's partition for each.

@@ -31,7 +31,7 @@ func (c *Client) Count(ctx context.Context, prefix string) (_ int, err error) {
 
 func (c *Client) countByListing(ctx context.Context, prefix string) (int, error) {
 	n := 0
-	for _, err := range c.List(ctx, ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit}) {
+	for _, err := range c.List(ctx, ListOptions{Prefix: prefix, KeysOnly: true}) {
 		if err != nil {
 			return 0, err
 		}

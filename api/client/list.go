@@ -22,7 +22,7 @@ type ListOptions struct {
 	Start    string // first key, inclusive; a whole key, with Prefix; "" for no bound
 	End      string // last key, exclusive; a whole key too; "" for no bound
 	Limit    int    // maximum number of items; 0 for no limit
-	PageSize int    // items for each request, 1 to 1000; default 500
+	PageSize int    // items for each request, 1 to 1000; by default 500, and up to 8,000 in a long listing
 	KeysOnly bool   // omit values
 	Reverse  bool   // the last key first; a cluster that is being upgraded may refuse it
 	Sizes    bool   // set Item.Size; with KeysOnly that measures values without transferring them
@@ -44,6 +44,7 @@ type ListOptions struct {
 	OnMisfits api.OnMisfits
 
 	isBulk bool // see call.asBulk
+	isLong bool // the caller has taken so many items that it probably wants all
 }
 
 // defaultPageSize is the number of items for each request of a listing or a query.
@@ -64,11 +65,11 @@ var errFolded = &api.InvalidError{Where: "item", Detail: "stands for all keys th
 // Errors: *Error; ErrInvalid for a bound that lacks the prefix, or a Start above End; ErrMisfits.
 func (c *Client) List(ctx context.Context, opts ListOptions) iter.Seq2[Item, error] {
 	return c.iterate(func(misfits *api.Misfits, yield func(Item, error) bool) error {
-		return c.list(ctx, &opts, misfits, yield)
+		return c.list(ctx, new(opts), misfits, yield)
 	})
 }
 
-// list yields the items of List, and adds up the misfits of its pages.
+// list yields the items of List, and adds up the misfits of its pages. It changes opts.
 func (c *Client) list(ctx context.Context, opts *ListOptions, misfits *api.Misfits, yield func(Item, error) bool) error {
 	read := c.listPage
 	if opts.isBulk {
@@ -93,6 +94,7 @@ func (c *Client) list(ctx context.Context, opts *ListOptions, misfits *api.Misfi
 			return nil
 		}
 		cursor = page.next
+		opts.isLong = opts.Limit-left >= api.MaxListLimit
 	}
 }
 
@@ -206,7 +208,11 @@ func (o *ListOptions) pageRequest(left int, cursor string) (request, error) {
 	if left > 0 {
 		size = min(size, left)
 	}
-	return o.request(size, cursor)
+	req, err := o.request(size, cursor)
+	if o.isLong && o.PageSize == 0 && (left <= 0 || left >= api.LongPageItems) {
+		req.header = http.Header{api.HeaderLongPage: {"true"}}
+	}
+	return req, err
 }
 
 // request returns the request for up to limit items at cursor. A limit of 0 is for a stream.

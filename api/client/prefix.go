@@ -35,7 +35,7 @@ const heldKeyBytes = 32 << 20
 // Errors: *Error; ErrProtected.
 func (c *Client) ListDeletable(ctx context.Context, prefix string) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
-		rest := ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit, isBulk: true}
+		rest := ListOptions{Prefix: prefix, KeysOnly: true, isBulk: true}
 		var held []Item
 		room := heldKeyBytes
 		for item, err := range c.List(ctx, rest) {

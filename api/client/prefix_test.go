@@ -38,9 +38,9 @@ func TestDeletePrefixRefusesAProtectedKeyBeforeItDeletes(t *testing.T) {
 	}
 }
 
-// 32 MiB have room for 27,963 keys of 1,000 bytes.
+// 32 MiB have room for 27,963 keys of 1,000 bytes. A listing begins with two pages of 500 keys. Its later pages end at 4 MiB.
 func TestDeletePrefixListsTwiceOnlyWhatItCannotHold(t *testing.T) {
-	for keys, wantPages := range map[int]int64{1500: 2, 28_500: 29 + 1} {
+	for keys, wantPages := range map[int]int64{1500: 3, 28_500: 2 + 7 + 2} {
 		testnet.Run(t, fmt.Sprint(keys), func(t *testing.T) {
 			m := newMarket(t)
 			items := make([]client.Item, keys)

@@ -6823,6 +6823,7 @@ class _Creation:
 
 
 _PAGE, _LARGEST_PAGE = 500, 1000  # A request asks for so many keys.
+_LONG_PAGE = 8000  # A later page of a long listing may have so many keys, which costs the nodes less for each.
 
 
 def _page_items(prefix: bytes, found: List[Dict[str, Any]]) -> Iterator[Item]:
@@ -6856,6 +6857,7 @@ class _Listing:
         self._client, self._prefix, self._reverse, self._snapshot = client, prefix, reverse, snapshot
         self._op = _quoted("list", prefix)
         self._wanted = math.inf if limit is None else limit  # The caller wants so many further items.
+        self._taken = 0  # The caller has got so many items.
         self.misfits = _Misfits(self._op, client._prefix)
         self.cursor = ""  # It continues after the last page.
         self.ended = self._wanted <= 0
@@ -6866,10 +6868,11 @@ class _Listing:
         if cursor:
             self._params = {"cursor": cursor}
 
-    def next_page(self, timeout: Optional[Seconds], size: int = _PAGE) -> List[Item]:
-        """Returns the next items. A page may be empty although the listing has not ended."""
-        self._params["limit"] = int(min(self._wanted, _LARGEST_PAGE if self._snapshot else size))
-        page = self._request_page(timeout)
+    def next_page(self, timeout: Optional[Seconds], size: Optional[int] = None) -> List[Item]:
+        """Returns the next items, at most size. A page may be empty although the listing has not ended."""
+        self._params["limit"] = int(min(self._wanted, _LARGEST_PAGE if self._snapshot else size or _PAGE))
+        is_long = size is None and self._taken >= _LARGEST_PAGE and self._wanted >= _LONG_PAGE
+        page = self._request_page({"Ringkv-Long-Page": "true"} if is_long else {}, timeout)
         self.misfits.add(page)
         if self._misfits_fail and "misfits" in page:  # Only a stream has them then.
             raise self.misfits.error()
@@ -6877,6 +6880,7 @@ class _Listing:
         if len(items) > self._wanted:
             del items[int(self._wanted) :]
         self._wanted -= len(items)
+        self._taken += len(items)
         self.continue_at(page.get("next_cursor") or "")
         self.ended = self._wanted < 1 or not self.cursor
         return items
@@ -6889,9 +6893,9 @@ class _Listing:
         return _page_items(self._client._prefix, found)
 
     @_hooked("list", "self._prefix")
-    def _request_page(self, timeout: Optional[Seconds]) -> Any:
+    def _request_page(self, headers: Dict[str, str], timeout: Optional[Seconds]) -> Any:
         """Returns the JSON of a page. A snapshot must come from one request, because a second page would have another point in time."""
-        page = self._request(self._params, {}, timeout).json()
+        page = self._request(self._params, headers, timeout).json()
         if self._snapshot and page.get("next_cursor") and len(page["items"]) < self._wanted:
             return self._stream(timeout)
         return page

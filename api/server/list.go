@@ -35,7 +35,7 @@ type listRequest struct {
 	onMisfits api.OnMisfits
 	misfits   api.Misfits // of the pages so far
 
-	continued bool                    // the stream has sent a page
+	continued bool                    // the stream has sent a page, or the page is long
 	views     *listing.SnapshotStream // of a stream with snapshot
 }
 
@@ -87,6 +87,9 @@ func (h *listHandler) answer(c *echo.Context, l *listRequest, stream bool) error
 	}
 	if stream {
 		return h.stream(c, l)
+	}
+	if l.position != nil && l.delimiter == "" && !l.snapshot && c.Request().Header.Get(api.HeaderLongPage) == "true" {
+		l.limit, l.continued = api.LongPageItems, true
 	}
 	res, err := h.page(c.Request(), l, l.limit)
 	if err != nil {

@@ -84,13 +84,10 @@ func (l *listRequest) mayWait(r *http.Request, since time.Time, limit time.Durat
 	return r.Context().Err() == nil && time.Since(since) < limit && (l.until.IsZero() || time.Now().Before(l.until))
 }
 
-// streamedItems is how many items a page of a stream without limit may have. Large pages save work: every page asks all partitions.
-const streamedItems = 8 * api.MaxListLimit
-
 // remaining returns the size limit for the next page after count items.
 func (l *listRequest) remaining(count int) int {
 	if l.limit == 0 {
-		return streamedItems
+		return api.LongPageItems
 	}
 	return l.limit - count
 }

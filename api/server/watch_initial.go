@@ -119,7 +119,7 @@ func (s *initialState) readPage(ctx context.Context, memory *budget.Context) (li
 		return s.readKey(memory)
 	}
 	q := listing.List{
-		Prefix: s.prefix, Start: s.prefix, End: prefixEnd(string(s.prefix)), Limit: streamedItems, MaxBytes: h.cfg.PageBytes, Short: true,
+		Prefix: s.prefix, Start: s.prefix, End: prefixEnd(string(s.prefix)), Limit: api.LongPageItems, MaxBytes: h.cfg.PageBytes, Short: true,
 	}
 	if s.next != nil {
 		q.Start, q.Continued = s.next, true

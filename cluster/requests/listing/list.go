@@ -276,43 +276,6 @@ func search(items []Item, key []byte) (i int, found bool) {
 	return slices.BinarySearchFunc(items, key, func(it Item, k []byte) int { return bytes.Compare(it.Key, k) })
 }
 
-// merge joins parts: what nodes or partitions have found. A part has all its keys in the range that are before its Next, or with
-// List.Reverse not before it; all if Next is nil. The page ends at the first Next in the order of the listing, since that part lacks
-// the keys behind it. The parts must not be used afterwards.
-func merge(parts []Page, l List) Page {
-	count := 0
-	for _, p := range parts {
-		count += len(p.Items)
-	}
-	var page Page
-	for _, p := range parts {
-		page.Misfits.Merge(p.Misfits)
-		if len(p.Items) == count {
-			page.Items = p.Items
-		} else {
-			page.Items = append(slices.Grow(page.Items, count-len(page.Items)), p.Items...)
-		}
-		if p.Next != nil && (page.Next == nil || bytes.Compare(p.Next, page.Next) < 0 != l.Reverse) {
-			page.Next = p.Next
-		}
-	}
-	slices.SortFunc(page.Items, func(a, b Item) int { return bytes.Compare(a.Key, b.Key) })
-	if page.Next != nil {
-		i, _ := search(page.Items, page.Next)
-		if l.Reverse {
-			page.Items = page.Items[i:]
-		} else {
-			page.Items = page.Items[:i]
-		}
-	}
-	if l.Reverse {
-		slices.Reverse(page.Items)
-	}
-	page.Items = l.fold(page.Items)
-	page.cut(&l)
-	return page
-}
-
 // OpenViews returns how many views this node keeps for snapshots of ranges.
 func (r *Lister) OpenViews() int { return r.views.Len() }
 

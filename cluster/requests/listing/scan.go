@@ -95,6 +95,7 @@ func (r *Lister) awaitRanges(ctx context.Context, locked []executor.LockedPartit
 func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.LockedPartition, req scanRequest, resp *scanResponse) error {
 	req.partitions = resp.led(req.partitions)
 	parts, err := make([]Page, 1), storage.ErrNoIndex
+	next := r.narrowByIndex(v, &req)
 	if req.usesIndex() {
 		parts[0], err = r.scanIndex(ctx, v, locked, &req)
 	}
@@ -111,7 +112,7 @@ func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.
 	if err != nil {
 		return err
 	}
-	resp.Page = merge(parts, req.List)
+	resp.Page = merge(append(parts, Page{Next: next}), req.List)
 	if err := r.getLockedValues(ctx, locked, &req.List, &resp.Page); err != nil {
 		return err
 	}

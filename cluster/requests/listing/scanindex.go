@@ -22,6 +22,9 @@ const (
 	maxEntries = 16 << 10
 	// maxShortEntries keeps the first page of a long listing small, since the others cost less for each item.
 	maxShortEntries = 1000
+	// minScannedEntries is how many entries a page must have for each partition of the ring, so that a scan of each partition costs less
+	// than a get for each item.
+	minScannedEntries = 8
 	// maxFilteredScans is the most partitions of a node that a filtered page scans one by one. They share MaxExamined, and the page ends
 	// where the first has used up its share. So with more of them, the next page would examine most of their records again.
 	maxFilteredScans = 64
@@ -56,6 +59,28 @@ func (r *scanRequest) usesIndex() bool {
 		return len(r.partitions) > maxFilteredScans
 	}
 	return len(r.partitions) > 1 || r.Definitions && len(r.partitions) > 0
+}
+
+// narrowByIndex ends the range of a request where its entries in the node's index end, and returns that place, if the page is so long that
+// the node should scan each partition. Those scans then read no item beyond the page. If the index is of no use, it changes nothing.
+func (r *Lister) narrowByIndex(v engine.View, req *scanRequest) (next []byte) {
+	partitions := r.cfg.Router.Ring()
+	if partitions == nil || !req.usesIndex() || req.Filter.selects() || req.Delimiter != "" || req.Definitions {
+		return nil
+	}
+	enough := minScannedEntries * partitions.Partitions()
+	if req.entries < enough {
+		return nil
+	}
+	passed, next, err := storage.PassIndex(v, storage.ScanOptions{Start: req.Start, End: req.End, Reverse: req.Reverse}, req.entries)
+	if err != nil || passed < enough {
+		return nil
+	}
+	req.entries = 0
+	if next != nil {
+		req.List = req.until(next)
+	}
+	return next
 }
 
 // scanIndex reads a page of the requested partitions by the node's index, with its items ascending. Errors: storage.ErrNoIndex, and those

@@ -55,7 +55,7 @@ func New(ctx context.Context, c *client.Client, token *api.Token, cfg liverestor
 // findGroups lists all keys with the prefixes, for a cluster that has no list of its groups yet.
 func findGroups(ctx context.Context, c *client.Client, prefixes []string) (groups []keyformat.Group, _ error) {
 	for _, prefix := range prefixes {
-		for it, err := range c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit}) {
+		for it, err := range c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true}) {
 			if err == nil && !keyformat.IsDefinitionKey([]byte(it.Key)) {
 				continue
 			}

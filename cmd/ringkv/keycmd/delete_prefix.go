@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/internal/keyformat"
@@ -62,7 +61,7 @@ func (d *prefixDelete) deleteAll(ctx context.Context, c *client.Client) error {
 // survey counts the keys, and finds the counters. It refuses a protected key that the command would not delete.
 func (d *prefixDelete) survey(ctx context.Context) error {
 	d.counters = map[string]bool{}
-	for item, err := range d.c.List(ctx, client.ListOptions{Prefix: d.prefix, KeysOnly: true, PageSize: api.MaxListLimit}) {
+	for item, err := range d.c.List(ctx, client.ListOptions{Prefix: d.prefix, KeysOnly: true}) {
 		parent, number := keyformat.SplitEntry(item.Key)
 		switch {
 		case err != nil:

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/api/client"
 	"github.com/ringkv/ringkv/cmd/ringkv/cli"
 	"github.com/ringkv/ringkv/internal/units"
@@ -96,7 +95,7 @@ func duIndexTable(indexes []indexUsage) string {
 func (a *app) countParts(ctx context.Context, c *client.Client, counter *partCounter) error {
 	p := a.NewKeyProgress("counted")
 	defer p.End()
-	for item, err := range c.List(ctx, client.ListOptions{Prefix: counter.prefix, KeysOnly: true, Sizes: true, PageSize: api.MaxListLimit}) {
+	for item, err := range c.List(ctx, client.ListOptions{Prefix: counter.prefix, KeysOnly: true, Sizes: true}) {
 		if err != nil {
 			return err
 		}

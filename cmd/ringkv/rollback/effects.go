@@ -72,7 +72,7 @@ func (p *Plan) checkEffect(it client.Item) error {
 // listEffects visits the effects in the cluster, without their values.
 func (p *Plan) listEffects(ctx context.Context, visit func(client.Item) error) error {
 	for _, prefix := range p.Effects {
-		err := each(p.c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true, PageSize: api.MaxListLimit}), func(it client.Item) error {
+		err := each(p.c.List(ctx, client.ListOptions{Prefix: prefix, KeysOnly: true}), func(it client.Item) error {
 			if !p.isEffect(it.Key) {
 				return nil
 			}
