@@ -202,6 +202,9 @@ func (c *cache) nextBlock(full bool) {
 // the others, or keeps only their heads while the cache may grow. The index may point to both blocks meanwhile without confusion: entries
 // only move towards the front, so a copied entry never has the position of one that is still to be checked.
 func (c *cache) keepReferenced(block, old []byte, keep int) []byte {
+	for e := entry(old[chunkHead:]); len(e) > 0; e = e[e.end():] {
+		c.index.warm(e.tag())
+	}
 	for from := chunkHead; from < len(old); {
 		e := entry(old[from:])
 		e = e[:e.end()]

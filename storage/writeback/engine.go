@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -164,15 +165,29 @@ func (e *Engine) addToMutable(writes *memTable) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.current.commit++
-	_ = writes.each(func(w entry) error {
-		t, key, v := w.tag(), w.key(), w.version()
-		v.commit = e.current.commit
-		e.current.mutable.put(t, key, v, e.newestView.Load(), v.deleted && e.knownAbsent(t, key))
-		if !v.deleted && len(e.current.gaps) > 0 {
-			e.current.gaps = e.current.gaps.split(key)
+	for some := range slices.Chunk(writes.keys, updatedAtOnce) {
+		for _, r := range some {
+			e.current.mutable.index.warm(writes.arena.at(r).tag())
 		}
-		return nil
-	})
+		for _, r := range some {
+			e.addWrite(writes.arena.at(r))
+		}
+	}
+}
+
+// addWrite adds a write of the newest commit to the mutable memtable. The caller must hold mu.
+func (e *Engine) addWrite(w entry) {
+	t, key, v, m := w.tag(), w.key(), w.version(), e.current.mutable
+	v.commit = e.current.commit
+	absent := false
+	if v.deleted {
+		old, _ := m.get(t, key, newest)
+		absent = old.created || e.knownAbsent(t, key)
+	}
+	m.put(t, key, v, e.newestView.Load(), absent)
+	if !v.deleted && len(e.current.gaps) > 0 {
+		e.current.gaps = e.current.gaps.split(key)
+	}
 }
 
 // knownAbsent reports whether neither the immutable memtable nor the inner engine has key, as far as memory tells. Then its

@@ -104,10 +104,12 @@ func (e *Engine) updateCache(m *memTable) {
 	update := func() {
 		e.mu.Lock()
 		for _, c := range entries {
-			e.cache.update(c)
-			if !c.deleted() {
+			if e.cache.index.warm(c.tag()); !c.deleted() {
 				e.filter.add(c.tag())
 			}
+		}
+		for _, c := range entries {
+			e.cache.update(c)
 		}
 		e.mu.Unlock()
 		entries = entries[:0]

@@ -30,6 +30,9 @@ func (x *index) of(t tag) *shard { return &x.shards[t%indexShards] }
 // slot returns a slot in the shard of a tag.
 func (x *index) slot(t tag, at int) *slot { return &x.of(t).slots[at] }
 
+// warm is like table.warm.
+func (x *index) warm(t tag) { x.slot(t, x.of(t).start(t)).load() }
+
 // set sets the entry of a slot. It keeps the referenced bit. Slot numbers are no longer valid afterwards.
 func (x *index) set(t tag, at int, r ref) {
 	sh, s := x.of(t), x.slot(t, at)

@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"slices"
 
@@ -234,14 +235,25 @@ func sortByKey(entries []entry) []entry {
 	return slices.CompactFunc(entries, func(a, b entry) bool { return bytes.Equal(a.key(), b.key()) })
 }
 
+// sortedWrites returns what the memtable changes in the inner engine, by ascending keys. It sorts each prefix by itself, because the keys of
+// one fit into the processor's cache, and often arrive in order.
+func (m *memTable) sortedWrites() []engine.Write {
+	writes := make([]engine.Write, 0, len(m.keys))
+	for _, list := range slices.SortedFunc(slices.Values(m.lists), func(a, b prefixKeys) int { return cmp.Compare(a.prefix, b.prefix) }) {
+		from := len(writes)
+		for _, n := range list.keys {
+			if e := m.arena.at(m.keys[n]); !e.deleted() || !e.created() {
+				writes = append(writes, engine.Write{Key: e.key(), Value: e.value(), Deleted: e.deleted()})
+			}
+		}
+		slices.SortFunc(writes[from:], func(a, b engine.Write) int { return bytes.Compare(a.Key, b.Key) })
+	}
+	return writes
+}
+
 // writeTo writes the memtable to the inner engine at once, so a crash keeps all of it or nothing.
 func (m *memTable) writeTo(inner engine.Engine) error {
-	writes := make([]engine.Write, 0, len(m.keys))
-	for _, r := range m.keys {
-		if e := m.arena.at(r); !e.deleted() || !e.created() {
-			writes = append(writes, engine.Write{Key: e.key(), Value: e.value(), Deleted: e.deleted()})
-		}
-	}
+	writes := m.sortedWrites()
 	if bulk, ok := inner.(engine.BulkWriter); ok {
 		return bulk.WriteAll(writes)
 	}

@@ -41,6 +41,10 @@ func (t *table) maxUsed() int { return 1 << (tagBits - t.shift) / 8 * 5 }
 // get returns the newest entry with a tag, or 0 if there is none.
 func (t *table) get(of tag) ref { return t.slots[t.find(of)].entry }
 
+// warm brings the first slot of a tag into the processor's cache. The reads of a loop of such calls overlap, whereas each search
+// would wait for the memory by itself.
+func (t *table) warm(of tag) { t.slots[of>>t.shift].load() }
+
 // find returns the slot of a tag, or a free slot if it has none.
 func (t *table) find(of tag) int {
 	at := int(of >> t.shift)
