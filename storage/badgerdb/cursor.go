@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/dgraph-io/badger/v4/table"
 	"github.com/dgraph-io/badger/v4/y"
 
 	"github.com/ringkv/ringkv/storage/engine"
@@ -16,7 +15,7 @@ import (
 const maxReadAhead = 128 << 10
 
 // cursor reads a run of tables, which are sorted and do not overlap. It copies each block and verifies the copy. If it meets damage, it
-// marks the table, stores the error and ends. It implements y.Iterator, for Badger's merging iterator.
+// marks the table, stores the error and ends.
 type cursor struct {
 	run        []*tableFile
 	reverse    bool
@@ -272,26 +271,3 @@ func passesFilter(run []*tableFile, key []byte) bool {
 	}
 	return mayHave
 }
-
-// iterator returns the versions in several runs in order. It ends as soon as one of them meets damage, since the others would go on with
-// versions that the damaged block may hide. So the end of the iterator means nothing until the caller has checked the error.
-type iterator struct {
-	y.Iterator
-	err *error
-}
-
-// mergeRuns returns an iterator that stores its first error in err. It must be closed before the tables are released.
-// In the background it leaves the page cache as it is.
-func mergeRuns(runs [][]*tableFile, reverse, background bool, err *error) iterator {
-	if len(runs) == 0 {
-		return iterator{newCursor(nil, reverse, err), err}
-	}
-	cursors := make([]y.Iterator, len(runs))
-	for i, run := range runs {
-		c := newCursor(run, reverse, err)
-		c.background, cursors[i] = background, c
-	}
-	return iterator{table.NewMergeIterator(cursors, reverse), err}
-}
-
-func (it iterator) Valid() bool { return *it.err == nil && it.Iterator.Valid() }

@@ -237,7 +237,7 @@ func (l *levels) within(start, end []byte) *levels {
 }
 
 // iterator returns all versions in the tables. It must be closed before the levels are released.
-func (l *levels) iterator(reverse bool, err *error) iterator {
+func (l *levels) iterator(reverse bool, err *error) *iterator {
 	return mergeRuns(l.runs(), reverse, false, err)
 }
 

@@ -155,7 +155,7 @@ func (m *merger) keyFrom(start []byte) ([]byte, bool) {
 }
 
 // iterator returns the versions in the merge's tables and in a run of others, from a key on.
-func (m *merger) iterator(run []*tableFile, start []byte) y.Iterator {
+func (m *merger) iterator(run []*tableFile, start []byte) *iterator {
 	runs := slices.Collect(slices.Chunk(m.tables, 1))
 	if len(run) > 0 {
 		runs = append(runs, run)
@@ -199,12 +199,12 @@ func (m *merger) write(s *step) (written []*tableFile, err error) {
 }
 
 // contains reports whether an iterator is at an entry of the step.
-func (s *step) contains(it y.Iterator) bool {
+func (s *step) contains(it *iterator) bool {
 	return it.Valid() && (s.end == nil || bytes.Compare(y.ParseKey(it.Key()), s.end) < 0)
 }
 
 // writeTable writes the next table of a step. It returns nil if no version is left for one.
-func (m *merger) writeTable(it y.Iterator, s *step) (*tableFile, error) {
+func (m *merger) writeTable(it *iterator, s *step) (*tableFile, error) {
 	b := m.tree.newBuilder()
 	defer b.close()
 	b.sizeFilter(m.level)
@@ -228,7 +228,7 @@ func (m *merger) writeTable(it y.Iterator, s *step) (*tableFile, error) {
 }
 
 // copyKey copies the versions of the iterator's key that a view may read, and moves on to the next key. It returns the bytes of all versions.
-func (m *merger) copyKey(b *builder, it y.Iterator, key []byte, s *step) (size int) {
+func (m *merger) copyKey(b *builder, it *iterator, key []byte, s *step) (size int) {
 	newer := uint64(math.MaxUint64) // the version before this one
 	for copied := false; it.Valid() && bytes.Equal(y.ParseKey(it.Key()), key); it.Next() {
 		commit, value := y.ParseTs(it.Key()), it.Value()

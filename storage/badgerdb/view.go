@@ -174,7 +174,7 @@ func firstCursor(cursors []*cursor, end []byte) (first *cursor, bound []byte) {
 	return first, bound
 }
 
-func (v *view) walkReverse(it iterator, r engine.KeyRange, keysOnly bool, fn visitFunc) (bool, error) {
+func (v *view) walkReverse(it *iterator, r engine.KeyRange, keysOnly bool, fn visitFunc) (bool, error) {
 	if r.End == nil {
 		it.Rewind()
 	} else {
