@@ -19,7 +19,8 @@ type Keeper struct {
 	loaded  bool
 	writer  writer
 	changes changes
-	damage  error // see TakeDamage
+	items   []byte // the memory of step.items
+	damage  error  // see TakeDamage
 	// unreadable has the prefixes whose backfills have met a damaged item, by partition. They wait until the others have had their turn.
 	unreadable map[ring.PartitionID][][]byte
 }

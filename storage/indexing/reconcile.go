@@ -72,13 +72,14 @@ func (c *catalog) shortestPending(p ring.PartitionID, dropped bool, except [][]b
 // advance takes the next step of the backfill over a prefix in p, or begins that backfill.
 func (k *Keeper) advance(b engine.Batch, p ring.PartitionID, prefix []byte, pruning bool) (work int, err error) {
 	c := k.catalog
-	s := step{writer: &k.writer, pruning: pruning}
+	s := step{writer: &k.writer, pruning: pruning, items: k.items[:0]}
 	visited, from := c.backfill.visited, c.next
 	if c.backfill.partition != p || !bytes.Equal(c.backfill.prefix, prefix) || c.backfill.pruning != pruning || len(from) == 0 {
 		visited, from = 0, prefix
 	}
 	s.begin(b, p)
 	next, err := s.run(prefix, from)
+	k.items = s.items
 	if err != nil {
 		return 0, err
 	}
@@ -105,6 +106,7 @@ type step struct {
 	*writer
 	pruning bool // see backfill; the step then reads no item
 
+	items     []byte          // that are read: each key and item with their lengths
 	reverses  []storedReverse // that are read and not handled yet, in ascending order
 	next      []byte          // once the step is full, the key at which the next one begins
 	readBytes int
@@ -119,15 +121,19 @@ func (s *step) work() int { return s.readBytes + s.batch.Size() }
 func (s *step) run(prefix, from []byte) (next []byte, err error) {
 	var until []byte
 	if !s.pruning {
-		if until, err = s.itemsEnd(prefix, from); err != nil {
+		if until, err = s.readItems(prefix, from); err != nil {
 			return nil, err
 		}
 	}
 	if until, err = s.readReverses(prefix, from, until); err != nil {
 		return nil, err
 	}
-	if !s.pruning {
-		err = s.scanItems(prefix, from, until, s.visitItem)
+	for d := codec.NewDecoder(s.items); len(d.Rest) > 0 && err == nil && s.next == nil; {
+		key, item := d.Bytes(), d.Bytes()
+		if until != nil && bytes.Compare(key, until) >= 0 {
+			break
+		}
+		err = s.takeItem(key, item)
 	}
 	if err == nil {
 		err = s.takeOrphans(nil)
@@ -138,27 +144,24 @@ func (s *step) run(prefix, from []byte) (next []byte, err error) {
 	return s.next, err
 }
 
-// scanItems scans the items below a prefix, from a key on. It ends before until, unless that is nil.
-func (s *step) scanItems(prefix, from, until []byte, visit func(k, item []byte) (bool, error)) error {
-	end := codec.PrefixEnd(layout.AppendItemKey(nil, s.partition, prefix))
-	if until != nil {
-		end = layout.AppendItemKey(nil, s.partition, until)
-	}
-	return s.batch.Scan(layout.AppendItemKey(nil, s.partition, from), end, false, visit)
-}
+// itemBytes is about as many items as one step can use, if it writes an entry for each.
+const itemBytes = stepBytes / 2
 
-// itemsEnd returns the key after the items that one step can use at most, or nil if there is none.
+// readItems reads the first items below a prefix, from a key on. It returns the key after them, or nil if there is none.
 //
-// It bounds the search for reverse records. After a drop those are all deleted, and the engine steps over each until merges have removed
+// That key bounds the search for reverse records. After a drop those are all deleted, and the engine steps over each until merges have removed
 // it. Without the bound, each step of the next build would step over the whole rest of the partition.
-func (s *step) itemsEnd(prefix, from []byte) (until []byte, err error) {
+func (s *step) readItems(prefix, from []byte) (until []byte, err error) {
+	start, end := layout.AppendItemKey(nil, s.partition, from), codec.PrefixEnd(layout.AppendItemKey(nil, s.partition, prefix))
 	size := 0
-	err = s.scanItems(prefix, from, nil, func(k, item []byte) (bool, error) {
-		if size >= stepBytes {
-			until = slices.Clone(k[layout.PrefixBytes:])
+	err = s.batch.Scan(start, end, false, func(k, item []byte) (bool, error) {
+		key := k[layout.PrefixBytes:]
+		if size >= itemBytes {
+			until = slices.Clone(key)
 			return false, nil
 		}
 		size += len(k) + len(item) + engine.WriteOverhead
+		s.items = codec.AppendBytes(codec.AppendBytes(s.items, key), item)
 		return true, nil
 	})
 	return until, err
@@ -188,18 +191,17 @@ func (s *step) readReverses(prefix, from, limit []byte) (until []byte, err error
 	return until, asDamaged(err, "a reverse record")
 }
 
-func (s *step) visitItem(k, item []byte) (more bool, err error) {
-	key := k[layout.PrefixBytes:]
+// takeItem takes the key of an item, after the reverse records before it.
+func (s *step) takeItem(key, item []byte) error {
 	if err := s.takeOrphans(key); err != nil || s.next != nil {
-		return false, err
+		return err
 	}
 	var stored []byte
 	if len(s.reverses) > 0 && bytes.Equal(s.reverses[0].key, key) {
 		stored = s.reverses[0].value
 		s.reverses = s.reverses[1:]
 	}
-	err = s.take(key, item, stored)
-	return s.next == nil, err
+	return s.take(key, item, stored)
 }
 
 // takeOrphans takes the reverse records before a key, or all if that is nil. The scan has found no item for them.
