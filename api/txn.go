@@ -79,7 +79,8 @@ func DecodePartialTxn(body []byte) (*Txn, error) {
 }
 
 func decodeTxn(body []byte, maxValueBytes int64, whole bool) (*Txn, error) {
-	const usualOps = 2 // a transfer between two accounts
+	const leastOpBytes = len(`{"op":"get","key":"k"}`)
+	ops := min(bytes.Count(body, []byte(`"op"`)), len(body)/leastOpBytes, MaxTxnItems)
 	d := newDecoder(body)
 	d.maxValue = maxValueBytes
 	t := &Txn{Protocol: ProtocolAuto, Timeout: DefaultTxnTimeout}
@@ -88,9 +89,9 @@ func decodeTxn(body []byte, maxValueBytes int64, whole bool) (*Txn, error) {
 		case "if":
 			t.If, err = appendItems(&d, nil, d.condition)
 		case "then":
-			t.Then, err = appendItems(&d, make([]TxnOp, 0, usualOps), d.op)
+			t.Then, err = appendItems(&d, make([]TxnOp, 0, ops), d.op)
 		case "else":
-			t.Else, err = appendItems(&d, make([]TxnOp, 0, usualOps), d.op)
+			t.Else, err = appendItems(&d, []TxnOp{}, d.op)
 		case "managed":
 			t.Managed, err = d.Bool()
 		case "protocol":

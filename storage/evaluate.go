@@ -194,7 +194,7 @@ func (e *evaluation) evalBranch(ws *pendingWrites, ops []command.TxnOp, vote *co
 	if len(ops) == 0 {
 		return nil
 	}
-	ws.results = codec.Resize(ws.results, len(ops))
+	ws.writes, ws.results = slices.Grow(ws.writes, len(ops)), codec.Resize(ws.results, len(ops))
 	vote.Results = ws.results
 	for i := range ops {
 		res := &vote.Results[i]

@@ -70,7 +70,7 @@ func (ws *pendingWrites) add(w pendingWrite) int {
 
 func (ws *pendingWrites) find(key []byte) (int, bool) {
 	if len(ws.writes) >= indexedFrom && ws.index == nil {
-		ws.index = make(map[string]int, 2*len(ws.writes))
+		ws.index = make(map[string]int, cap(ws.writes))
 		for i := range ws.writes {
 			ws.index[string(ws.writes[i].key)] = i
 		}
