@@ -131,7 +131,7 @@ func drawDataset(in input, large bool, seed uint64, manyKeys int) (dataset, bool
 		d.about = fmt.Sprintf("entry of %d", d.Count)
 	case backlog:
 		d.journals = choose(between(2, 4), between(5000, 5200))
-		d.Count = d.journals * choose(between(1000, 2000), 3)
+		d.Count = d.journals * choose(between(1000, 2000), between(2, 10))
 		d.about = fmt.Sprintf("entry of %d in %d journals", d.Count, d.journals)
 	}
 	return d, true
