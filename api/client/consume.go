@@ -20,7 +20,7 @@ const (
 	opConsume = "consume"
 
 	defaultConcurrency = 16
-	// spareTurns is the number of turns with a slow call, or in their last commit, that do not count towards defaultConcurrency.
+	// spareTurns is the number of turns with a slow call, or in a commit, that do not count towards defaultConcurrency.
 	spareTurns      = 64
 	defaultTakeover = 15 * time.Second
 	minTakeover     = time.Second

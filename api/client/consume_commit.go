@@ -56,7 +56,7 @@ func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err er
 	var own int // conditions of the function
 	err = t.c.Txn(ctx, func(tx *Tx) (err error) {
 		if !tx.firstRun {
-			if t.due.ending || tried == 1 && time.Since(began) >= stallTime {
+			if t.due.committing || tried == 1 && time.Since(began) >= stallTime {
 				return fmt.Errorf("%w: other writers keep changing what the function reads or writes", ErrConflict)
 			}
 			entries = entries[:max(tried/2, 1)] // a shorter run meets fewer writes
@@ -66,8 +66,8 @@ func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err er
 			return err
 		}
 		last, own = tx, len(tx.conditions)
-		if tried == len(remaining) && len(tx.readSet)+len(tx.lists) == 0 { // without reads it causes no further run
-			t.queue.markEnding(t.due)
+		if len(tx.readSet)+len(tx.lists) == 0 { // without reads it causes no further run
+			t.queue.markCommitting(t.due)
 		}
 		t.addPosition(tx, entries[tried-1].Position.Number)
 		return nil

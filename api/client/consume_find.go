@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/routine"
+	"github.com/ringkv/ringkv/ring"
 )
 
 // A worker finds the journals with new entries by a watch, and by scans for what the watch has not shown.
@@ -17,6 +19,9 @@ const (
 	// scanInterval is the time between periodic scans. It grows to scanShare times the duration of the last scan.
 	scanInterval = 10 * time.Minute
 	scanShare    = 50
+	// A scan sorts up to sortedJournals at a time, which it has found within sortingTime.
+	sortedJournals = 16_000
+	sortingTime    = 500 * time.Millisecond
 	// recheckInterval is the time between two looks at some of the journals that have stopped.
 	recheckInterval = 5 * time.Second
 )
@@ -135,14 +140,52 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 	w.reporting.Unlock()
 	advanced := time.Now()
 	s := &groupScan{c: w.c, group: w.group}
+	found := foundJournals{worker: w, request: request}
 	s.visit = func(journal JournalStatus) error {
 		if (isFolder(journal.Name) || !journal.settled()) && w.members.owns(journal.Name) {
-			w.queue.addWhenRoom(journal.Name, journal.Last, request)
+			found.add(journal)
+		}
+		if len(found.list) > 0 && (len(found.list) >= sortedJournals || time.Since(found.since) >= sortingTime) {
+			found.flush()
 		}
 		advanced = time.Now()
 		return nil
 	}
-	return outlastScan(ctx, &advanced, w.report, s.run)
+	return outlastScan(ctx, &advanced, w.report, func(ctx context.Context) error {
+		defer found.flush()
+		return s.run(ctx)
+	})
+}
+
+// foundJournals are those that a scan has found, but not yet made due. They become due in the order of their partitions. The turns that
+// run at one time then share their reads and log writes.
+type foundJournals struct {
+	*worker
+	request scanRequest
+	list    []foundJournal
+	since   time.Time // when the first of the list was found
+}
+
+type foundJournal struct {
+	name      string
+	last      int64
+	partition ring.PartitionID // in the largest ring, whose order holds for all
+}
+
+func (f *foundJournals) add(journal JournalStatus) {
+	if len(f.list) == 0 {
+		f.since = time.Now()
+	}
+	largest, _ := ring.New(ring.MaxPartitions)
+	f.list = append(f.list, foundJournal{journal.Name, journal.Last, largest.Partition([]byte(f.c.space.full(f.group.Journals + journal.Name)))})
+}
+
+func (f *foundJournals) flush() {
+	slices.SortStableFunc(f.list, func(a, b foundJournal) int { return cmp.Compare(a.partition, b.partition) })
+	for _, j := range f.list {
+		f.queue.addWhenRoom(j.name, j.last, f.request)
+	}
+	f.list = f.list[:0]
 }
 
 // outlastScan is outlast. It reports the error once stallTime has passed since the scan has last advanced.

@@ -147,3 +147,44 @@ func TestHangingCallThatHasLostAConflictSlowsNoOtherJournal(t *testing.T) {
 		})
 	}
 }
+
+// A call takes one second, and a commit three. Turns in a commit let others begin, and wait for their place afterwards.
+func TestCommitsLeaveTheDefaultConcurrencyToOtherCalls(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		want := m.fill(100, 3)
+		var calls, commits peak
+		m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path == api.PathTxn {
+				commits.during(3 * time.Second)
+			}
+			return false
+		})
+		stop := m.start(m.newClient(), pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+			calls.during(time.Second)
+			return countEntry(ctx, tx, e)
+		})
+		m.wantPoints(2*time.Minute, want)
+		stop()
+		if calls.most != 16 || commits.most < 2*16 {
+			t.Errorf("up to %d calls and %d commits ran at a time; want 16, and at least 32", calls.most, commits.most)
+		}
+	})
+}
+
+// peak has the highest number of things that ran at a time.
+type peak struct {
+	mu            sync.Mutex
+	running, most int
+}
+
+func (p *peak) during(d time.Duration) {
+	p.mu.Lock()
+	p.running++
+	p.most = max(p.most, p.running)
+	p.mu.Unlock()
+	time.Sleep(d)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.running--
+}

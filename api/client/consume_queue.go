@@ -36,10 +36,11 @@ const (
 // A failure may take as long as a timeout. So retries get at most half of the turns that run at a time, and other journals pass them.
 type journalQueue struct {
 	concurrency int // turns that may run at a time
-	spare       int // further ones, while so many turns are slow or ending
+	spare       int // further ones, while so many turns are slow or committing
 
 	mu       sync.Mutex // guards all that follows, and the fields of the journals
 	mayRun   sync.Cond
+	mayGoOn  sync.Cond
 	hasRoom  sync.Cond
 	journals map[string]*dueJournal
 	waiting  []*dueJournal // without failures
@@ -48,9 +49,10 @@ type journalQueue struct {
 	held     bool          // no turn may begin, because the group is not active
 	closed   bool
 
-	running    int // turns, including the slow and the ending ones
+	running    int // turns, including the slow and the committing ones
 	slow       int // turns with a call that has run for stallTime
-	ending     int // other turns, which only wait for their last commit
+	committing int // other turns, which wait for a commit or to continue after it
+	continuing int // those of them that wait to continue; they go before new turns
 	retrySlots int // how many more retries may run
 
 	stopped map[string]bool        // the journals and folders that need an operator
@@ -58,18 +60,18 @@ type journalQueue struct {
 }
 
 type dueJournal struct {
-	name     string
-	order    uint64        // journalQueue.enqueued when it began to wait
-	woken    bool          // it has become due again since the reads for its turn began
-	failures int           // in a row
-	pause    *time.Timer   // nil unless it is paused
-	read     *sharedRead   // for its next turn; nil if there is none
-	ending   bool          // its turn counts among journalQueue.ending
-	retrying bool          // its turn holds one of the retrySlots
-	slow     chan struct{} // nil unless its turn is slow; gets a signal when an operator resumes it
-	lag      journalLag
+	name       string
+	order      uint64        // journalQueue.enqueued when it began to wait
+	woken      bool          // it has become due again since the reads for its turn began
+	failures   int           // in a row
+	pause      *time.Timer   // nil unless it is paused
+	read       *sharedRead   // for its next turn; nil if there is none
+	committing bool          // its turn counts among journalQueue.committing
+	retrying   bool          // its turn holds one of the retrySlots
+	slow       chan struct{} // nil unless its turn is slow; gets a signal when an operator resumes it
+	lag        journalLag
 
-	// Only its turn uses these, without the mutex. It also reads ending and slow, which only it changes.
+	// Only its turn uses these, without the mutex. It also reads committing and slow, which only it changes.
 	pace       journalPace
 	unreadable time.Time // since when its reads fail; zero if the last one has succeeded
 }
@@ -80,6 +82,7 @@ func newJournalQueue(concurrency, spare int) *journalQueue {
 		journals: make(map[string]*dueJournal), stopped: make(map[string]bool), inPhase: make(map[api.GroupPhase]int),
 	}
 	q.mayRun.L = &q.mu
+	q.mayGoOn.L = &q.mu
 	q.hasRoom.L = &q.mu
 	return q
 }
@@ -135,9 +138,11 @@ func (q *journalQueue) hold(held bool) {
 	q.offer()
 }
 
-// offer wakes a caller of take if a journal may run.
+// offer wakes a caller of continueTurn, or one of take if a journal may run.
 func (q *journalQueue) offer() {
-	if q.nextList() != nil {
+	if q.continuing > 0 {
+		q.mayGoOn.Signal()
+	} else if q.nextList() != nil {
 		q.mayRun.Signal()
 	}
 }
@@ -145,7 +150,7 @@ func (q *journalQueue) offer() {
 // nextList returns the list whose first journal is next; nil if no journal may run.
 func (q *journalQueue) nextList() *[]*dueJournal {
 	switch {
-	case q.held || q.running-min(q.slow+q.ending, q.spare) >= q.concurrency:
+	case q.held || q.continuing > 0 || q.running-min(q.slow+q.committing, q.spare) >= q.concurrency:
 		return nil
 	case len(q.retries) > 0 && q.retrySlots > 0 && (len(q.waiting) == 0 || q.retries[0].order < q.waiting[0].order):
 		return &q.retries
@@ -207,16 +212,33 @@ func (q *journalQueue) markSlow(j *dueJournal) (resumed <-chan struct{}, full bo
 	return j.slow, q.slow >= q.concurrency+q.spare
 }
 
-// markEnding notes that a running turn will not call the function again. Another may then begin, so more commits share their requests and
-// their fsyncs. With one entry in each journal, that saves a third of the CPU time.
-func (q *journalQueue) markEnding(j *dueJournal) {
+// markCommitting notes that a running turn will not call the function before continueTurn. Another may then begin, so more commits share
+// their messages and fsyncs.
+func (q *journalQueue) markCommitting(j *dueJournal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !j.ending && j.slow == nil {
-		j.ending = true
-		q.ending++
+	if !j.committing && j.slow == nil {
+		j.committing = true
+		q.committing++
 		q.offer()
 	}
+}
+
+// continueTurn waits until a turn that has been committing may call the function again, or the queue is closed.
+func (q *journalQueue) continueTurn(j *dueJournal) {
+	if !j.committing {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.continuing++
+	for q.running-min(q.slow+q.committing-1, q.spare) > q.concurrency && !q.closed {
+		q.mayGoOn.Wait()
+	}
+	q.continuing--
+	q.committing--
+	j.committing = false
+	q.offer()
 }
 
 func (q *journalQueue) endRetry(j *dueJournal) {
@@ -243,9 +265,9 @@ func (q *journalQueue) finish(j *dueJournal, result turnResult) {
 	defer q.offer()
 	q.running--
 	q.endRetry(j)
-	if j.ending {
-		j.ending = false
-		q.ending--
+	if j.committing {
+		j.committing = false
+		q.committing--
 	}
 	if j.slow != nil {
 		j.slow = nil
@@ -297,5 +319,6 @@ func (q *journalQueue) close() {
 		}
 	}
 	q.mayRun.Broadcast()
+	q.mayGoOn.Broadcast()
 	q.hasRoom.Broadcast()
 }

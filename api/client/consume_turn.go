@@ -177,15 +177,15 @@ func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
 	}
 	for handled < len(view.entries) {
 		entries := view.entries[handled:]
+		if t.queue.continueTurn(t.due); ctx.Err() != nil {
+			return turnMore
+		}
 		tried, err := t.commit(ctx, entries)
 		switch {
 		case errors.Is(err, errMoved):
 			return turnMore
 		case err != nil && tried > 1 && ctx.Err() == nil:
 			pace.share = 1
-			if t.due.ending {
-				return turnMore
-			}
 			continue
 		case err != nil:
 			return t.entryFailed(t.c.unobserved(ctx), entries[0], err, handled > 0)

@@ -5225,7 +5225,8 @@ class _Status:
 _MAX_DUE = 100_000  # journals in a worker's queue; further ones wait for a scan, which waits for room
 _SHARED, _SHARED_TIME = 100, 0.1  # a transaction takes no further entry after so many entries, reads and writes, or seconds
 _LEAST_SHARING, _MOST_SHARING = 4, 64  # while at least so many journals wait, up to so many share their reads
-_SHORT_BACKLOG = 3  # the most entries of a journal that a shared read gets; a longer backlog is worth a listing
+_MOST_COMMITTING = 32  # turns in a commit that do not count towards the default concurrency; each has a thread
+_SHORT_BACKLOG = 7  # the most entries of a journal that a shared read gets; a longer backlog is worth a listing
 _SHARED_READ = 2.0  # limits each step of a shared read, so that an unavailable partition delays others little, and the use of its result
 
 # What becomes of a journal after its turn: it rests until it changes, is ignored because it is none, rests until an operator comes, goes to
@@ -5252,6 +5253,7 @@ class _Due:
         self.woken = False  # it has become due again since the reads for its turn began
         self.read: Optional[_SharedRead] = None  # for its next turn
         self.retrying = False  # its turn holds one of the slots for retries
+        self.committing = False  # its turn waits for a commit, or to continue after it
         self.resumed: Optional[threading.Event] = None  # is set when an operator resumes it; None unless its turn is slow
 
         # Only health depends on these. After a takeover it is scanning until a turn has looked at it, and then catching up.
@@ -5280,18 +5282,19 @@ class _DueJournals:
     """The journals that a worker must look at. It hands them out in the order in which they became due, and none twice at a time.
 
     A failure may take as long as a timeout. So retries get at most half of the turns that run at a time, and other journals pass them.
-    Up to spare turns with a slow call do not count towards concurrency.
+    Up to spare turns with a slow call or in a commit do not count towards concurrency.
     """
 
     def __init__(self, concurrency: int, spare: int) -> None:
         self.concurrency, self.spare = concurrency, spare
         mutex = threading.RLock()  # guards all that follows
-        self._changed, self._room = threading.Condition(mutex), threading.Condition(mutex)
+        self._changed, self._room, self._may_go_on = (threading.Condition(mutex) for _ in range(3))
         self._journals: Dict[str, _Due] = {}
         self._waiting: Deque[_Due] = collections.deque()  # without failures
         self._retries: List[Tuple[float, str]] = []  # a heap of the others that do not run, and of outdated items
         self._retry_slots = max(concurrency // 2, 1)  # how many more retries may run
         self._running = self.slow = 0  # turns, and those of them with a call that has run for _STALL
+        self._committing = self._continuing = 0  # other turns, and those of them that wait to continue. These go before new turns
         self._in_phase: Counter[str] = collections.Counter()  # counts the journals, except those that are current
         self.stopped: Set[str] = set()  # the journals and folders that need an operator
         self._closed = False
@@ -5333,10 +5336,16 @@ class _DueJournals:
         return first
 
     def _has_slot(self) -> bool:
-        return self._running - min(self.slow, self.spare) < self.concurrency
+        return self._running < self.most_turns() and not self._continuing
+
+    def most_turns(self, continuing: int = 0) -> int:
+        """How many turns may run now, if so many of the committing ones continue."""
+        return self.concurrency + min(self.slow + min(self._committing - continuing, _MOST_COMMITTING), self.spare)
 
     def _offer(self) -> None:
-        if self._has_slot() and (self._waiting or self._retries):
+        if self._continuing:
+            self._may_go_on.notify()
+        elif self._has_slot() and (self._waiting or self._retries):
             self._changed.notify()
 
     def any_due(self) -> bool:
@@ -5383,6 +5392,32 @@ class _DueJournals:
             self._offer()
             return journal.resumed
 
+    def mark_committing(self, journal: _Due) -> bool:
+        """Notes that a running turn will not call handle before continue_turn. Returns whether another turn can begin meanwhile.
+
+        More commits then share their messages and fsyncs.
+        """
+        with self._changed:
+            if not journal.resumed:
+                journal.committing = True
+                self._committing += 1
+                self._offer()
+            return self._has_slot() and bool(self._waiting)
+
+    def continue_turn(self, journal: _Due) -> None:
+        """Waits until a turn that has been committing may call handle again, or the queue is closed."""
+        with self._changed:
+            if journal.committing:
+                self._continuing += 1
+                self._may_go_on.wait_for(lambda: self._running <= self.most_turns(1) or self._closed)
+                self._continuing -= 1
+                self._end_commit(journal)
+                self._offer()
+
+    def _end_commit(self, journal: _Due) -> None:
+        self._committing -= journal.committing
+        journal.committing = False
+
     def _end_retry(self, journal: _Due) -> None:
         self._retry_slots += journal.retrying
         journal.retrying = False
@@ -5401,6 +5436,7 @@ class _DueJournals:
             self._running -= 1
             self.slow -= journal.resumed is not None
             journal.resumed = None
+            self._end_commit(journal)
             self._end_retry(journal)
             if self._journals.get(journal.name) is journal:
                 self._note(journal, result)
@@ -5431,6 +5467,7 @@ class _DueJournals:
             self._closed = True
             self._changed.notify_all()
             self._room.notify_all()
+            self._may_go_on.notify_all()
 
     # The figures for health
 
@@ -5965,13 +6002,16 @@ class _JournalTurn:
         def transaction(tx: Tx) -> Tx:
             nonlocal runs
             runs += 1
-            if self._abandoned:
+            self._worker.due.continue_turn(due)
+            if self._abandoned or self._worker.ended.is_set():
                 raise TimeoutError("the worker has given up this call")
             tx._deadline = math.inf  # each request has its own time limit, however long handle takes
             self._call_first(tx, entries[: max(self._tried // 2, 1)] if runs > 1 else entries)  # a shorter run meets fewer writes
             self._worker.start.check_writes(self._definition, tx._then)
             if self._status.stored_problem:
                 tx.delete(self._problem_key)
+            if not tx._read and not tx._listed._if and self._worker.due.mark_committing(due):  # with reads, rivals would only conflict
+                self._worker.add_turn_threads()
             position = f"{entries[self._tried - 1].number}@{self._status.id}"
             return self._worker.group.put_position(self._if_unmoved(tx), self._name, position)
 
@@ -6110,7 +6150,8 @@ class _JournalTurn:
 
 
 _SCAN = 600.0  # the longest time for which a worker of a consumer group relies on its watch
-_SPARE = 64  # turns with such a call that do not count towards the default concurrency
+_SORTED, _SORTING = 16_000, 0.5  # a scan sorts up to so many journals at a time, which it has found within so many seconds
+_SPARE = 64  # turns with a slow call or in a commit that do not count towards the default concurrency
 _REPORT = 3.0  # the longest time between two reports of a group, and between two reads of its definition
 _MAX_LAG = 300.0  # the default, unless a takeover may take longer
 
@@ -6264,7 +6305,7 @@ class _Worker:
     def add_turn_threads(self) -> None:
         """Starts a thread for each turn that may run now."""
         with self._state:
-            while len(self._turns) < self.due.concurrency + min(self.due.slow, self.due.spare) and not self.ended.is_set():
+            while len(self._turns) < self.due.most_turns() and not self.ended.is_set():
                 self._turns.setdefault(self._repeat(self._take_turn))
 
     def _repeat(self, loop: Callable[[], None]) -> threading.Thread:
@@ -6537,11 +6578,34 @@ class _Worker:
                 self._during = _ScanRequest()
 
     def _scan(self) -> None:
-        """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
+        """Makes journals due in the order of their partitions. The turns that run at one time then share their reads and log writes."""
         with self._reporting:
             self._reported.clear()
+        found: List[Tuple[str, int]] = []
+
+        def flush() -> None:
+            found.sort(key=lambda journal: _ring_hash(_full(self.client._prefix, self.journals + journal[0])))
+            for name, number in found:
+                self.due.add(name, number, self._during)
+            found.clear()
+
+        since = 0.0  # when the first of found was found
+        try:
+            for journal in self._unsettled(flush):
+                if journal:
+                    since = since if found else time.monotonic()
+                    found.append(journal)
+                if found and (len(found) >= _SORTED or time.monotonic() >= since + _SORTING):
+                    flush()
+        finally:
+            flush()
+
+    def _unsettled(self, before_pause: Callable[[], None]) -> Iterator[Optional[Tuple[str, int]]]:
+        """Yields each journal of this worker whose position is not at its last entry, with that entry's number, and each folder without a
+        journal. It yields None for any other journal.
+        """
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        for name, counter, position, problem in self._rows():
+        for name, counter, position, problem in self._rows(before_pause):
             if self.ended.is_set():
                 return
             journals = [earlier for earlier in journals if name.startswith(earlier)]
@@ -6553,14 +6617,18 @@ class _Worker:
                 due = problem is not None or not position or (position.value, position.content_type) != (end, _POSITION_TYPE)
             else:  # another key of the group
                 continue
-            if due and self.owns(name):
-                self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
+            number = int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0
+            yield (name, number) if due and self.owns(name) else None
 
-    def _rows(self) -> Iterator[_Row]:
+    def _rows(self, before_pause: Callable[[], None] = lambda: None) -> Iterator[_Row]:
         def advanced() -> None:
             self._scan_advanced = time.monotonic()
 
-        return self.group.rows(lambda error: self._pause_scan(error, self.ended), advanced)
+        def pause(error: Exception) -> bool:
+            before_pause()
+            return self._pause_scan(error, self.ended)
+
+        return self.group.rows(pause, advanced)
 
     def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
         """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
@@ -8879,7 +8947,7 @@ class Client(_IndexCalls, _UpdateCalls):
 
         A call of handle that has run for 30 s is reported as failing too. It goes on, and may still commit, unless it has exceeded a
         timeout that is given here. That also limits each request of a transaction. Threads handle concurrency journals at a time. The
-        default is 8, and up to 64 further ones with such a call.
+        default is 8, and up to 64 further ones with such a call or in a commit.
 
         The group reports to the cluster. Health warns if an entry has waited longer than max_lag, if no worker has reported for that
         long, or if a journal needs an operator. max_lag is at least takeover, and by default five minutes.

@@ -223,11 +223,41 @@ class TestSlowCalls(CommandTest):
 
     def test_concurrency_of_the_program_is_never_exceeded(self):
         self.append("{1}", "!")
-        self.append("{2}", "a")
+        self.append("{2}", "!")
         self.start(self.hang, concurrency=1)
         eventually("it is reported twice", lambda: len(self.problems) > 1)
         self.assertIn("all its other journals wait", self.problems[0].reason)
         self.assertEqual(len(self.calls), 1)
+
+    def test_commits_leave_the_default_concurrency_to_other_calls(self):
+        """The first commits wait until 20 have begun. That takes further turns, whose next calls must still keep to the limit."""
+        names, send, counting = [f"{{{i}}}" for i in range(40)], self.kv._send, threading.Lock()
+        counts = {"calls": 0, "most": 0, "commits": 0}
+
+        def handle(tx, entry):
+            with counting:
+                counts["calls"] += 1
+                counts["most"] = max(counts["most"], counts["calls"])
+            time.sleep(0.02)
+            with counting:
+                counts["calls"] -= 1
+            count(tx, entry)
+
+        def held(request, timeout):
+            if request.op == "transaction" and counts["most"]:
+                with counting:
+                    counts["commits"] += 1
+                if counts["commits"] >= 20:
+                    self.released.set()
+                self.released.wait()
+            return send(request, timeout)
+
+        for name in names:
+            self.append(name, "abc")
+        with mock.patch.object(ringkv, "_STALL", 30), mock.patch.object(self.kv, "_send", held):
+            self.start(handle)
+            eventually("all are handled", lambda: self.points() == 3 * len(names))
+        self.assertLessEqual(counts["most"], 8)
 
     def test_hanging_entry_can_be_skipped_and_holds_up_no_stop(self):
         self.append("{1}", "!a")

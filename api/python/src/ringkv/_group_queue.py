@@ -23,7 +23,8 @@ from ._values import Entry, Item, Position
 _MAX_DUE = 100_000  # journals in a worker's queue; further ones wait for a scan, which waits for room
 _SHARED, _SHARED_TIME = 100, 0.1  # a transaction takes no further entry after so many entries, reads and writes, or seconds
 _LEAST_SHARING, _MOST_SHARING = 4, 64  # while at least so many journals wait, up to so many share their reads
-_SHORT_BACKLOG = 3  # the most entries of a journal that a shared read gets; a longer backlog is worth a listing
+_MOST_COMMITTING = 32  # turns in a commit that do not count towards the default concurrency; each has a thread
+_SHORT_BACKLOG = 7  # the most entries of a journal that a shared read gets; a longer backlog is worth a listing
 _SHARED_READ = 2.0  # limits each step of a shared read, so that an unavailable partition delays others little, and the use of its result
 
 # What becomes of a journal after its turn: it rests until it changes, is ignored because it is none, rests until an operator comes, goes to
@@ -50,6 +51,7 @@ class _Due:
         self.woken = False  # it has become due again since the reads for its turn began
         self.read: Optional[_SharedRead] = None  # for its next turn
         self.retrying = False  # its turn holds one of the slots for retries
+        self.committing = False  # its turn waits for a commit, or to continue after it
         self.resumed: Optional[threading.Event] = None  # is set when an operator resumes it; None unless its turn is slow
 
         # Only health depends on these. After a takeover it is scanning until a turn has looked at it, and then catching up.
@@ -78,18 +80,19 @@ class _DueJournals:
     """The journals that a worker must look at. It hands them out in the order in which they became due, and none twice at a time.
 
     A failure may take as long as a timeout. So retries get at most half of the turns that run at a time, and other journals pass them.
-    Up to spare turns with a slow call do not count towards concurrency.
+    Up to spare turns with a slow call or in a commit do not count towards concurrency.
     """
 
     def __init__(self, concurrency: int, spare: int) -> None:
         self.concurrency, self.spare = concurrency, spare
         mutex = threading.RLock()  # guards all that follows
-        self._changed, self._room = threading.Condition(mutex), threading.Condition(mutex)
+        self._changed, self._room, self._may_go_on = (threading.Condition(mutex) for _ in range(3))
         self._journals: Dict[str, _Due] = {}
         self._waiting: Deque[_Due] = collections.deque()  # without failures
         self._retries: List[Tuple[float, str]] = []  # a heap of the others that do not run, and of outdated items
         self._retry_slots = max(concurrency // 2, 1)  # how many more retries may run
         self._running = self.slow = 0  # turns, and those of them with a call that has run for _STALL
+        self._committing = self._continuing = 0  # other turns, and those of them that wait to continue. These go before new turns
         self._in_phase: Counter[str] = collections.Counter()  # counts the journals, except those that are current
         self.stopped: Set[str] = set()  # the journals and folders that need an operator
         self._closed = False
@@ -131,10 +134,16 @@ class _DueJournals:
         return first
 
     def _has_slot(self) -> bool:
-        return self._running - min(self.slow, self.spare) < self.concurrency
+        return self._running < self.most_turns() and not self._continuing
+
+    def most_turns(self, continuing: int = 0) -> int:
+        """How many turns may run now, if so many of the committing ones continue."""
+        return self.concurrency + min(self.slow + min(self._committing - continuing, _MOST_COMMITTING), self.spare)
 
     def _offer(self) -> None:
-        if self._has_slot() and (self._waiting or self._retries):
+        if self._continuing:
+            self._may_go_on.notify()
+        elif self._has_slot() and (self._waiting or self._retries):
             self._changed.notify()
 
     def any_due(self) -> bool:
@@ -181,6 +190,32 @@ class _DueJournals:
             self._offer()
             return journal.resumed
 
+    def mark_committing(self, journal: _Due) -> bool:
+        """Notes that a running turn will not call handle before continue_turn. Returns whether another turn can begin meanwhile.
+
+        More commits then share their messages and fsyncs.
+        """
+        with self._changed:
+            if not journal.resumed:
+                journal.committing = True
+                self._committing += 1
+                self._offer()
+            return self._has_slot() and bool(self._waiting)
+
+    def continue_turn(self, journal: _Due) -> None:
+        """Waits until a turn that has been committing may call handle again, or the queue is closed."""
+        with self._changed:
+            if journal.committing:
+                self._continuing += 1
+                self._may_go_on.wait_for(lambda: self._running <= self.most_turns(1) or self._closed)
+                self._continuing -= 1
+                self._end_commit(journal)
+                self._offer()
+
+    def _end_commit(self, journal: _Due) -> None:
+        self._committing -= journal.committing
+        journal.committing = False
+
     def _end_retry(self, journal: _Due) -> None:
         self._retry_slots += journal.retrying
         journal.retrying = False
@@ -199,6 +234,7 @@ class _DueJournals:
             self._running -= 1
             self.slow -= journal.resumed is not None
             journal.resumed = None
+            self._end_commit(journal)
             self._end_retry(journal)
             if self._journals.get(journal.name) is journal:
                 self._note(journal, result)
@@ -229,6 +265,7 @@ class _DueJournals:
             self._closed = True
             self._changed.notify_all()
             self._room.notify_all()
+            self._may_go_on.notify_all()
 
     # The figures for health
 

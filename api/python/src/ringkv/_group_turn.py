@@ -168,13 +168,16 @@ class _JournalTurn:
         def transaction(tx: Tx) -> Tx:
             nonlocal runs
             runs += 1
-            if self._abandoned:
+            self._worker.due.continue_turn(due)
+            if self._abandoned or self._worker.ended.is_set():
                 raise TimeoutError("the worker has given up this call")
             tx._deadline = math.inf  # each request has its own time limit, however long handle takes
             self._call_first(tx, entries[: max(self._tried // 2, 1)] if runs > 1 else entries)  # a shorter run meets fewer writes
             self._worker.start.check_writes(self._definition, tx._then)
             if self._status.stored_problem:
                 tx.delete(self._problem_key)
+            if not tx._read and not tx._listed._if and self._worker.due.mark_committing(due):  # with reads, rivals would only conflict
+                self._worker.add_turn_threads()
             position = f"{entries[self._tried - 1].number}@{self._status.id}"
             return self._worker.group.put_position(self._if_unmoved(tx), self._name, position)
 

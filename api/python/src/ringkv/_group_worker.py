@@ -27,13 +27,15 @@ from ._group_start import _GroupStart, _StartClient
 from ._group_turn import _JournalTurn, _STALL, _TurnClient
 from ._hook import _background, _within
 from ._journal import _POSITION_TYPE
+from ._partitions import _ring_hash
 from ._request import _Request
 from ._tx import Tx
 from ._values import Event, GroupEntry, JournalProblem
 from ._watch import Watch, _INITIAL
 
 _SCAN = 600.0  # the longest time for which a worker of a consumer group relies on its watch
-_SPARE = 64  # turns with such a call that do not count towards the default concurrency
+_SORTED, _SORTING = 16_000, 0.5  # a scan sorts up to so many journals at a time, which it has found within so many seconds
+_SPARE = 64  # turns with a slow call or in a commit that do not count towards the default concurrency
 _REPORT = 3.0  # the longest time between two reports of a group, and between two reads of its definition
 _MAX_LAG = 300.0  # the default, unless a takeover may take longer
 
@@ -187,7 +189,7 @@ class _Worker:
     def add_turn_threads(self) -> None:
         """Starts a thread for each turn that may run now."""
         with self._state:
-            while len(self._turns) < self.due.concurrency + min(self.due.slow, self.due.spare) and not self.ended.is_set():
+            while len(self._turns) < self.due.most_turns() and not self.ended.is_set():
                 self._turns.setdefault(self._repeat(self._take_turn))
 
     def _repeat(self, loop: Callable[[], None]) -> threading.Thread:
@@ -460,11 +462,34 @@ class _Worker:
                 self._during = _ScanRequest()
 
     def _scan(self) -> None:
-        """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
+        """Makes journals due in the order of their partitions. The turns that run at one time then share their reads and log writes."""
         with self._reporting:
             self._reported.clear()
+        found: List[Tuple[str, int]] = []
+
+        def flush() -> None:
+            found.sort(key=lambda journal: _ring_hash(_full(self.client._prefix, self.journals + journal[0])))
+            for name, number in found:
+                self.due.add(name, number, self._during)
+            found.clear()
+
+        since = 0.0  # when the first of found was found
+        try:
+            for journal in self._unsettled(flush):
+                if journal:
+                    since = since if found else time.monotonic()
+                    found.append(journal)
+                if found and (len(found) >= _SORTED or time.monotonic() >= since + _SORTING):
+                    flush()
+        finally:
+            flush()
+
+    def _unsettled(self, before_pause: Callable[[], None]) -> Iterator[Optional[Tuple[str, int]]]:
+        """Yields each journal of this worker whose position is not at its last entry, with that entry's number, and each folder without a
+        journal. It yields None for any other journal.
+        """
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        for name, counter, position, problem in self._rows():
+        for name, counter, position, problem in self._rows(before_pause):
             if self.ended.is_set():
                 return
             journals = [earlier for earlier in journals if name.startswith(earlier)]
@@ -476,14 +501,18 @@ class _Worker:
                 due = problem is not None or not position or (position.value, position.content_type) != (end, _POSITION_TYPE)
             else:  # another key of the group
                 continue
-            if due and self.owns(name):
-                self.due.add(name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0, self._during)
+            number = int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0
+            yield (name, number) if due and self.owns(name) else None
 
-    def _rows(self) -> Iterator[_Row]:
+    def _rows(self, before_pause: Callable[[], None] = lambda: None) -> Iterator[_Row]:
         def advanced() -> None:
             self._scan_advanced = time.monotonic()
 
-        return self.group.rows(lambda error: self._pause_scan(error, self.ended), advanced)
+        def pause(error: Exception) -> bool:
+            before_pause()
+            return self._pause_scan(error, self.ended)
+
+        return self.group.rows(pause, advanced)
 
     def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
         """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
