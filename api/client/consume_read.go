@@ -12,7 +12,7 @@ const (
 	leastSharing = 4
 	mostSharing  = 64
 	// shortBacklog is the most entries of a journal that a shared read gets. A longer backlog is worth a listing of its own.
-	shortBacklog = 7
+	shortBacklog = 15
 	// sharedReadTime limits each step of a shared read, so that an unavailable partition delays the other journals little. What it has read
 	// is used for as long, so that the function is seldom called for an entry that another worker or an operator has passed.
 	sharedReadTime = time.Second

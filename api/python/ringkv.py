@@ -5226,7 +5226,7 @@ _MAX_DUE = 100_000  # journals in a worker's queue; further ones wait for a scan
 _SHARED, _SHARED_TIME = 100, 0.1  # a transaction takes no further entry after so many entries, reads and writes, or seconds
 _LEAST_SHARING, _MOST_SHARING = 4, 64  # while at least so many journals wait, up to so many share their reads
 _MOST_COMMITTING = 32  # turns in a commit that do not count towards the default concurrency; each has a thread
-_SHORT_BACKLOG = 7  # the most entries of a journal that a shared read gets; a longer backlog is worth a listing
+_SHORT_BACKLOG = 15  # the most entries of a journal that a shared read gets; a longer backlog is worth a listing
 _SHARED_READ = 2.0  # limits each step of a shared read, so that an unavailable partition delays others little, and the use of its result
 
 # What becomes of a journal after its turn: it rests until it changes, is ignored because it is none, rests until an operator comes, goes to

@@ -136,6 +136,14 @@ class TestKeys(NodesTest):
         self.kv.add(self.at, ttl=3600)
         self.assertTrue(getattr(self.kv.get(self.at), "ttl"))
 
+    def test_long_listing_gets_long_pages(self) -> None:
+        keys = [f"{self.at}{i:04}" for i in range(9500)]
+        self.kv.put_many(dict.fromkeys(keys, "x"))
+        for limit, pages in ((None, 4), (9000, 3), (2500, 5)):  # the first two pages have 500 keys
+            with mock.patch.object(self.kv, "_send", wraps=self.kv._send) as send:
+                self.assertEqual([item.key for item in self.kv.list(self.at, keys_only=True, limit=limit)], keys[:limit])
+            self.assertEqual(send.call_count, pages)
+
     def test_list_has_all_pages(self) -> None:
         keys = [f"{self.at}{i:04}" for i in range(1100)]
         for start in range(0, len(keys), 550):

@@ -340,6 +340,12 @@ paths:
             The `next_cursor` of the previous page. It contains the query. Parameters other than `limit` may be omitted, but
             not changed.
           schema: {type: string}
+        - name: Ringkv-Long-Page
+          in: header
+          description: >-
+            With `true` and a `cursor`, the page may have up to 8,000 items, whatever its `limit`. It has no effect with a `delimiter` or a
+            `snapshot`, and neither has any other value.
+          schema: {type: string, example: "true"}
         - name: keys_only
           in: query
           description: Omit the values, and return their sizes.
