@@ -27,10 +27,11 @@ func (t Text) Head(n int) []byte {
 	}
 	b := make([]byte, 0, min(n+utf8.UTFMax, t.size))
 	for at := 0; len(b) < n; {
-		switch c := t.raw[at]; {
-		case c != '\\':
-			b = append(b, c)
-			at++
+		switch {
+		case t.raw[at] != '\\':
+			plain := min(plainLen(t.raw[at:]), n-len(b))
+			b = append(b, t.raw[at:at+plain]...)
+			at += plain
 		case t.raw[at+1] == '"':
 			b = append(b, '"')
 			at += 2
@@ -98,15 +99,13 @@ func (s *Scanner) Word() ([]byte, error) {
 // plain advances to the next quote or backslash.
 func (s *Scanner) plain() error {
 	start := s.pos
-	for ; s.pos < len(s.text); s.pos++ {
-		switch c := s.text[s.pos]; {
-		case c == '"' || c == '\\':
-			return s.checkUTF8(start)
-		case c < ' ':
-			return s.syntax("a control character in a string must be escaped")
-		}
+	switch s.pos += plainLen(s.text[start:]); {
+	case s.pos == len(s.text):
+		return s.syntax("")
+	case s.text[s.pos] < ' ':
+		return s.syntax("a control character in a string must be escaped")
 	}
-	return s.syntax("")
+	return s.checkUTF8(start)
 }
 
 // checkUTF8 checks the bytes from start to the current position.
