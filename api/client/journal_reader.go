@@ -194,7 +194,9 @@ func (r *journalReader) list(ctx context.Context) (entries []Entry, more bool, e
 	keys := entryRange(r.c.space.full(r.key), r.at.Number)
 	opts := ListOptions{Prefix: keys.Prefix, Start: keys.Start, End: keys.End}
 	for cursor := ""; ; {
-		page, err := fetchPage(ctx, r.c, getCall("list", opts.target(cmp.Or(r.pageSize, defaultPageSize), cursor)))
+		cl := getCall("list", opts.target(cmp.Or(r.pageSize, api.MaxListLimit), cursor))
+		cl.routingKey = opts.Prefix
+		page, err := fetchPage(ctx, r.c, cl)
 		if err != nil {
 			return nil, false, err
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringkv/ringkv/api"
 	"github.com/ringkv/ringkv/internal/keyformat"
+	"github.com/ringkv/ringkv/ring"
 )
 
 // ListOptions selects the items that List returns. The zero value selects all keys.
@@ -117,6 +118,9 @@ func (c *Client) listPage(ctx context.Context, opts *ListOptions, left int, curs
 		return listedPage{}, &Error{Op: "list", Err: err}
 	}
 	cl := &call{op: "list", timed: opts.isFiltered(), req: req}
+	if ring.HasTag([]byte(full.Prefix)) {
+		cl.routingKey = full.Prefix
+	}
 	if opts.Snapshot || opts.isFiltered() { // the node may look for a moment or for matches for long, and another node would begin anew
 		cl.minTimeout = c.cfg.WriteTimeout
 	}
