@@ -145,7 +145,11 @@ func (b *breadthRun) measure(ctx context.Context, s subject, f *feature, d *data
 	if through == "" {
 		r.busiestCPU = after[0] - before[0] - waited/localNodes // the primary
 	}
-	b.add(breadthKey{f.name, through, d.about}, s.name(), r)
+	about := d.about
+	if f.name == "query-page" {
+		about = fmt.Sprintf("page of %d among %d records", job.PageRecords, d.Count)
+	}
+	b.add(breadthKey{f.name, through, about}, s.name(), r)
 	return nil
 }
 
