@@ -74,6 +74,7 @@ func ReadKeys(r engine.Reader, id ring.PartitionID, keys, locks [][]byte, admit 
 	}
 	s := command.ReadSet{Revision: meta.Revision, LastRemoval: meta.LastRemoval, Detailed: true, Clock: meta.Clock}
 	see := liveReader{r: r, id: id, threshold: &meta.ExpiryThreshold}
+	s.Items = slices.Grow(s.Items, len(keys))
 	size := uint64(0)
 	for _, key := range keys {
 		rec, err := see.get(key)

@@ -62,7 +62,10 @@ func (o *output) expect() {
 }
 
 func (o *output) add(reply resp.Value, version resp.Version) {
-	o.gathered = reply.Append(slices.Grow(o.gathered, reply.MaxLen()), version)
+	if size := reply.MaxLen(); size > cap(o.gathered)-len(o.gathered) { // Go would grow by a quarter, and copy a pipeline's replies often
+		o.gathered = slices.Grow(o.gathered, max(size, min(len(o.gathered), maxWrite)))
+	}
+	o.gathered = reply.Append(o.gathered, version)
 }
 
 // isDue reports whether there are replies to flush now. busy says that more are about to follow, and hold that they should be awaited.
