@@ -111,8 +111,8 @@ parse_flags() {
 	while [ $# -gt 0 ]; do
 		case $1 in
 		-h | --help) usage && exit ;;
-		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | --clients | --deadline | --quota | --cores | --partitions | \
-			--seed | --through | --size)
+		--rounds | --seconds | --keys | --rows | --profiles | --plot | --cache | --only | --commit | --nodes | --share | \
+			--clients | --deadline | --quota | --cores | --partitions | --seed | --through | --size)
 			[ $# -ge 2 ] || die "$1 wants a value"
 			;;
 		-*) die "unknown flag $1; see --help" ;;
@@ -129,7 +129,9 @@ parse_flags() {
 		--keys) keys=$2 ;;
 		--only) only=$2 ;;
 		--commit) commit=$2 ;;
-		--rows | --nodes | --share | --clients | --deadline | --quota | --cores | --partitions | --seed | --through | --size) options+=("$1" "$2") ;;
+		--rows | --nodes | --share | --clients | --deadline | --quota | --cores | --partitions | --seed | --through | --size)
+			options+=("$1" "$2")
+			;;
 		--profiles) options+=(-profiles "$(cd "$called_in" && mkdir -p "$2" && realpath "$2")") ;;
 		--plot) [[ $2 == /* ]] && plot=$2 || plot=$called_in/$2 ;;
 		--cache) [[ $2 == /* ]] && cache=$2 || cache=$called_in/$2 ;;

@@ -194,7 +194,8 @@ func (e *evaluation) evalBranch(ws *pendingWrites, ops []command.TxnOp, vote *co
 	if len(ops) == 0 {
 		return nil
 	}
-	ws.writes, ws.results = slices.Grow(ws.writes, len(ops)), codec.Resize(ws.results, len(ops))
+	ws.writes = slices.Grow(ws.writes, len(ops))
+	ws.results = codec.Resize(ws.results, len(ops))
 	vote.Results = ws.results
 	for i := range ops {
 		res := &vote.Results[i]

@@ -134,7 +134,8 @@ func emptyPlan(rg *ring.Ring, r *Request, where []ring.PartitionID) *Plan {
 			Protocol: plan.Protocol, Participants: groups, Partitions: uint32(rg.Partitions()), HasElse: r.HasElse,
 		}}
 	}
-	if p := &plan.Parts[0].Prepare; len(groups) == 1 { // bulk work has hundreds of items, and growth would copy each several times
+	if len(groups) == 1 { // bulk work has hundreds of items, and growth would copy each several times
+		p := &plan.Parts[0].Prepare
 		p.If, p.Then = slices.Grow(p.If, len(r.If)), slices.Grow(p.Then, len(r.Then))
 	}
 	return plan

@@ -140,7 +140,8 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 	w.reporting.Unlock()
 	advanced := time.Now()
 	s := &groupScan{c: w.c, group: w.group}
-	found := foundJournals{worker: w, request: request}
+	largest, _ := ring.New(ring.MaxPartitions) // that number is valid
+	found := foundJournals{worker: w, request: request, largest: largest}
 	s.visit = func(journal JournalStatus) error {
 		if (isFolder(journal.Name) || !journal.settled()) && w.members.owns(journal.Name) {
 			found.add(journal)
@@ -162,6 +163,7 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 type foundJournals struct {
 	*worker
 	request scanRequest
+	largest *ring.Ring // the order of its partitions holds for all rings
 	list    []foundJournal
 	since   time.Time // when the first of the list was found
 }
@@ -169,15 +171,15 @@ type foundJournals struct {
 type foundJournal struct {
 	name      string
 	last      int64
-	partition ring.PartitionID // in the largest ring, whose order holds for all
+	partition ring.PartitionID
 }
 
 func (f *foundJournals) add(journal JournalStatus) {
 	if len(f.list) == 0 {
 		f.since = time.Now()
 	}
-	largest, _ := ring.New(ring.MaxPartitions)
-	f.list = append(f.list, foundJournal{journal.Name, journal.Last, largest.Partition([]byte(f.c.space.full(f.group.Journals + journal.Name)))})
+	key := f.c.space.full(f.group.Journals + journal.Name)
+	f.list = append(f.list, foundJournal{journal.Name, journal.Last, f.largest.Partition([]byte(key))})
 }
 
 func (f *foundJournals) flush() {

@@ -147,10 +147,15 @@ func (q *journalQueue) offer() {
 	}
 }
 
+// mostTurns returns how many turns may run, if so many of the committing ones continue.
+func (q *journalQueue) mostTurns(continuing int) int {
+	return q.concurrency + min(q.slow+q.committing-continuing, q.spare)
+}
+
 // nextList returns the list whose first journal is next; nil if no journal may run.
 func (q *journalQueue) nextList() *[]*dueJournal {
 	switch {
-	case q.held || q.continuing > 0 || q.running-min(q.slow+q.committing, q.spare) >= q.concurrency:
+	case q.held || q.continuing > 0 || q.running >= q.mostTurns(0):
 		return nil
 	case len(q.retries) > 0 && q.retrySlots > 0 && (len(q.waiting) == 0 || q.retries[0].order < q.waiting[0].order):
 		return &q.retries
@@ -232,13 +237,19 @@ func (q *journalQueue) continueTurn(j *dueJournal) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.continuing++
-	for q.running-min(q.slow+q.committing-1, q.spare) > q.concurrency && !q.closed {
+	for q.running > q.mostTurns(1) && !q.closed {
 		q.mayGoOn.Wait()
 	}
 	q.continuing--
-	q.committing--
-	j.committing = false
+	q.endCommit(j)
 	q.offer()
+}
+
+func (q *journalQueue) endCommit(j *dueJournal) {
+	if j.committing {
+		j.committing = false
+		q.committing--
+	}
 }
 
 func (q *journalQueue) endRetry(j *dueJournal) {
@@ -265,10 +276,7 @@ func (q *journalQueue) finish(j *dueJournal, result turnResult) {
 	defer q.offer()
 	q.running--
 	q.endRetry(j)
-	if j.committing {
-		j.committing = false
-		q.committing--
-	}
+	q.endCommit(j)
 	if j.slow != nil {
 		j.slow = nil
 		q.slow--

@@ -177,7 +177,8 @@ func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
 	}
 	for handled < len(view.entries) {
 		entries := view.entries[handled:]
-		if t.queue.continueTurn(t.due); ctx.Err() != nil {
+		t.queue.continueTurn(t.due)
+		if ctx.Err() != nil {
 			return turnMore
 		}
 		tried, err := t.commit(ctx, entries)

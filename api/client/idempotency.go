@@ -9,10 +9,10 @@ import (
 	"github.com/ringkv/ringkv/internal/feature"
 )
 
-// newIdempotencyKey returns a random idempotency key. If the cluster can do that, it stores the response in the partition of the key beside.
-func (c *Client) newIdempotencyKey(beside string) string {
+// newIdempotencyKey returns a random idempotency key. From feature.PlacedResponses on, it names the partition of key.
+func (c *Client) newIdempotencyKey(key string) string {
 	if own := c.cluster.Load(); own != nil && c.isPlacing(*own) {
-		return idempotency.NewKey([]byte(beside))
+		return idempotency.NewKey([]byte(key))
 	}
 	return rand.Text()
 }

@@ -268,7 +268,7 @@ func TxnTimeout(d time.Duration) TxnOption { return txnOption(func(t *Txn) { t.r
 // client generates an idempotency key. If a response is missing, it sends the same request again under that key, for
 // up to a minute or until the context ends. The cluster then returns the first response and writes nothing again.
 //
-// The cluster stores each response for 24 hours, in the partition of the transaction's first operation.
+// The cluster stores each response for 24 hours. From feature level 18 on, it usually needs no further partition for that.
 func ExactlyOnce() TxnOption { return txnOption(func(t *Txn) { t.exactlyOnce = true }) }
 
 // routingKey returns a key of a participant, "" if none is known.

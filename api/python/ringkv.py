@@ -14,8 +14,8 @@ It is one file and needs only the standard library of Python 3.9 or later: insta
 Keys and values may be given as str or bytes; str is encoded as UTF-8. Keys come back as str, values as bytes. A key that
 is not UTF-8 comes back with surrogate escapes, like file names in Python, and is accepted in that form.
 
-Every write takes effect exactly once, even if nodes die meanwhile: the client sends it as a transaction with an idempotency
-key, and again to the next node until one answers. Durations are seconds or timedeltas.
+Every write takes effect exactly once, even if nodes die meanwhile: the client sends it with an idempotency key, and again to
+the next node until one answers. Durations are seconds or timedeltas.
 
 A client may be shared by threads, and inherited by a forked process. Locks and ephemeral keys stay with the process that has
 acquired them. An inherited watch connects anew. The calls of a Client block: under asyncio, use AsyncClient.
@@ -1313,8 +1313,6 @@ _PARTING = 2.0  # the time limit of cleanup: deleting an ephemeral key, releasin
 def _share(deadline: float, parts: int, most: float) -> float:
     """A part of the time until the deadline, so that some remains to ask another node. With less than 0.5 s, distant ones would fail."""
     left = deadline - time.monotonic()
-    if left >= most * parts and most >= 0.001:  # This is the usual case.
-        return most
     return max(0.001, min(most, left, max(0.5, left / parts)))
 
 
@@ -1600,7 +1598,7 @@ class _Guarded:
             sent = self._sock.send(data)  # Most requests fit at once. Without a timeout, that saves two system calls.
         except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
             sent = 0
-        rest = memoryview(data)[sent:] if sent < len(data) else None
+        rest = memoryview(data)[sent:]
         while rest:
             rest = rest[self._wait_for(self._sock.send, rest) :]
 
@@ -1733,7 +1731,7 @@ class _Cluster:
         self.follow(node, found, deadline)
         if found and found != self._placing:
             level = answer.headers.get("ringkv-level", "")
-            if level.isascii() and level.isdigit() and float(level) >= _PLACING_LEVEL:
+            if level.isascii() and level.isdigit() and len(level) < 10 and int(level) >= _PLACING_LEVEL:
                 self._placing = found
 
     def is_placing(self) -> bool:
@@ -2998,10 +2996,10 @@ def _ring_hash(key: bytes) -> int:
 _PLACE = re.compile("ringkv-at-[0-9a-f]{3}-")
 
 
-def _new_idempotency_key(client: _Requester, beside: bytes) -> str:
-    """Returns a random idempotency key. If the cluster can do that, it stores the answer in the partition of the full key beside."""
+def _new_idempotency_key(client: _Requester, key: bytes) -> str:
+    """Returns a random idempotency key. From feature level 18 on, it names the partition of a full key, which then stores the answer."""
     random_text = os.urandom(16).hex()
-    return f"ringkv-at-{_ring_hash(beside) >> 52:03x}-{random_text}" if client._cluster.is_placing() else random_text
+    return f"ringkv-at-{_ring_hash(key) >> 52:03x}-{random_text}" if client._cluster.is_placing() else random_text
 
 
 def _place(idempotency_key: str) -> str:
@@ -4525,6 +4523,7 @@ class _Call:
         self.once = False  # the first refusal ends the call, unless an attempt is in doubt
         self.failure: Error = UnavailableError("there was no time to ask a node")
         self._doubt = token is not None  # an attempt without a clear answer may have taken effect, or may do so later
+        self._unreached = ""  # about the last node that did not get the request
         self._untrusted = ""  # about the last node that runs, but whose certificate was refused
         self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
         self._after = 0.0  # the node's Retry-After
@@ -4554,7 +4553,7 @@ class _Call:
         """The error of a call whose next attempt is too late."""
         if self.failure.node:
             return self.failure
-        return UnavailableError(f"{self.request.op}: it was not sent: too little time was left{why}")
+        return UnavailableError(f"{self.request.op}: it was not sent: too little time was left{why}{self._unreached}")
 
     def node_millis(self) -> int:
         """How long the node may take for an attempt that begins now."""
@@ -4579,6 +4578,7 @@ class _Call:
             self.failure.node = node.address
         if not self.failure.node:
             self.failure = UnavailableError(f"{node.address} does not answer: {cause}")
+            self._unreached = f" (last: {self.failure})"
 
     def no_answer(self, node: _Node, cause: Exception) -> None:
         """Notes that the request may have arrived, but got no complete answer."""
@@ -8947,7 +8947,7 @@ class Client(_IndexCalls, _UpdateCalls):
 
         A call of handle that has run for 30 s is reported as failing too. It goes on, and may still commit, unless it has exceeded a
         timeout that is given here. That also limits each request of a transaction. Threads handle concurrency journals at a time. The
-        default is 8, and up to 64 further ones with such a call or in a commit.
+        default is 8, and up to 64 further ones with such a call. Up to 32 of those may instead wait for a commit.
 
         The group reports to the cluster. Health warns if an entry has waited longer than max_lag, if no worker has reported for that
         long, or if a journal needs an operator. max_lag is at least takeover, and by default five minutes.

@@ -44,6 +44,11 @@ class TestDeadlines(unittest.TestCase):
             kv.get("k", timeout=60)
         self.assertEqual([headers.get("Ringkv-Timeout-Ms") for _, _, headers, _ in node.requests], ["3000"])
 
+    def test_write_that_runs_out_of_time_names_the_node_that_it_has_not_reached(self) -> None:
+        call = ringkv._Call(ringkv._Request("put 'k'", "PUT", "/v1/kv/k", write=True), b"", 0.0, None)
+        call.not_reached(mock.Mock(address="db1:8080"), ConnectionRefusedError("refused"))
+        self.assertRegex(str(call.late_error()), r"too little time was left \(last: db1:8080 does not answer: refused\)$")
+
     def test_write_without_a_turn_is_not_sent(self) -> None:
         def write_meanwhile(handler: Handler) -> None:
             try:

@@ -34,7 +34,8 @@ def response(draws):
     """Returns a valid response, and whether its end is marked."""
     end = draws.choice([b"\r\n", b"\r\n", b"\n"])
     status = draws.choice([200, 201, 204, 304, 404, 503])
-    body = b"" if status in (204, 304) else b"".join(draws.choices([b"x", b"\r\n", b"0\r\n\r\n", b"\xff", b"HTTP/1.1"], k=draws.randrange(40)))
+    pieces = [b"x", b"\r\n", b"0\r\n\r\n", b"\xff", b"HTTP/1.1"]
+    body = b"" if status in (204, 304) else b"".join(draws.choices(pieces, k=draws.randrange(40)))
     names, values = [b"ETag", b"etag", b"Ringkv-Cluster", b"Content-Type"], [b' "7"', b"", b"\ta: b ", b" \xc3\xa0", b" \x85x\xa0"]
     lines = [draws.choice(names) + b":" + draws.choice(values) for _ in range(draws.randrange(5))]
     framing = "none" if status in (204, 304) else draws.choice(["length", "chunks", "close"])

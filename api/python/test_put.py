@@ -1,8 +1,9 @@
-"""A put travels as a PUT or as a transaction. Both forms must have the same results, and a retry must have the form of the first request."""
+"""A put travels as a PUT or as a transaction. Both forms must have the same results, and a retry must keep its form."""
 
 # mypy: ignore-errors
 
 import contextlib
+import functools
 import os
 import unittest
 from unittest import mock
@@ -76,7 +77,7 @@ class TestPut(ConfinedTest):
         self.assertEqual({answer.json()["protocol"] for _, answer in sent}, {"1pc"})
 
     def test_key_of_an_unknown_outcome_replays(self):
-        for write in (lambda **more: self.kv.put("k", "v", if_absent=True, **more), lambda **more: self.kv.delete("k", if_exists=True, **more)):
+        for write in (functools.partial(self.kv.put, "k", "v", if_absent=True), functools.partial(self.kv.delete, "k", if_exists=True)):
             with writes(lose_answers=True), self.assertRaises(ringkv.OutcomeUnknownError) as unknown:
                 write(timeout=2)
             self.assertTrue(write(idempotency_key=unknown.exception.idempotency_key).replayed)

@@ -36,7 +36,7 @@ type cursor struct {
 	value                   y.ValueStruct
 }
 
-// newCursor returns a cursor without a position. The caller must release or close it.
+// newCursor returns a cursor without a position. The caller must release it.
 func newCursor(run []*tableFile, reverse bool, err *error) *cursor {
 	var c *cursor
 	if len(run) > 0 && run[0].store != nil {
@@ -58,14 +58,8 @@ func (c *cursor) release() {
 	}
 }
 
-func (c *cursor) Valid() bool          { return c.valid }
-func (c *cursor) Key() []byte          { return c.key }
-func (c *cursor) Value() y.ValueStruct { return c.value }
-
-func (c *cursor) Close() error {
-	c.release()
-	return nil
-}
+func (c *cursor) Valid() bool { return c.valid }
+func (c *cursor) Key() []byte { return c.key }
 
 // Rewind moves to the first entry in the cursor's direction.
 func (c *cursor) Rewind() {

@@ -12,14 +12,14 @@ import (
 // with versions that the damaged block may hide. So the end of the iterator means nothing until the caller has checked the error.
 type iterator struct {
 	cursors []*cursor
-	waiting []*cursor // those that have not ended, in the order of their versions
+	ordered []*cursor // those that have not ended, in the order of their versions
 	err     *error
 }
 
 // mergeRuns returns an iterator without a position that stores its first error in err. It must be closed before the tables are released.
 // In the background it leaves the page cache as it is.
 func mergeRuns(runs [][]*tableFile, reverse, background bool, err *error) *iterator {
-	it := &iterator{cursors: make([]*cursor, len(runs)), waiting: make([]*cursor, 0, len(runs)), err: err}
+	it := &iterator{cursors: make([]*cursor, len(runs)), ordered: make([]*cursor, 0, len(runs)), err: err}
 	for i, run := range runs {
 		it.cursors[i] = newCursor(run, reverse, err)
 		it.cursors[i].background = background
@@ -27,9 +27,9 @@ func mergeRuns(runs [][]*tableFile, reverse, background bool, err *error) *itera
 	return it
 }
 
-func (it *iterator) Valid() bool          { return *it.err == nil && len(it.waiting) > 0 }
-func (it *iterator) Key() []byte          { return it.waiting[0].key }
-func (it *iterator) Value() y.ValueStruct { return it.waiting[0].value }
+func (it *iterator) Valid() bool          { return *it.err == nil && len(it.ordered) > 0 }
+func (it *iterator) Key() []byte          { return it.ordered[0].key }
+func (it *iterator) Value() y.ValueStruct { return it.ordered[0].value }
 
 func (it *iterator) Close() {
 	for _, c := range it.cursors {
@@ -44,34 +44,36 @@ func (it *iterator) Rewind() { it.start((*cursor).Rewind) }
 func (it *iterator) Seek(versioned []byte) { it.start(func(c *cursor) { c.Seek(versioned) }) }
 
 func (it *iterator) start(position func(*cursor)) {
-	it.waiting = it.waiting[:0]
+	it.ordered = it.ordered[:0]
 	for _, c := range it.cursors {
-		if position(c); c.valid {
-			it.waiting = append(it.waiting, c)
+		position(c)
+		if c.valid {
+			it.ordered = append(it.ordered, c)
 		}
 	}
-	slices.SortStableFunc(it.waiting, compareCursors)
+	slices.SortStableFunc(it.ordered, compareCursors)
 }
 
 // Next moves to the next version. A merge that is between two steps has left some versions in two runs.
 func (it *iterator) Next() {
-	for len(it.waiting) > 1 && bytes.Equal(it.waiting[0].key, it.waiting[1].key) {
+	for len(it.ordered) > 1 && bytes.Equal(it.ordered[0].key, it.ordered[1].key) {
 		it.advance(1)
 	}
 	it.advance(0)
 }
 
-// advance moves one of the waiting cursors to its next version, and to its place among the later ones. One run usually has many versions in
+// advance moves one of the ordered cursors to its next version, and to its place among the later ones. One run usually has many versions in
 // a row, which take one comparison each.
 func (it *iterator) advance(i int) {
-	c, later := it.waiting[i], it.waiting[i+1:]
-	switch c.Next(); {
+	c, later := it.ordered[i], it.ordered[i+1:]
+	c.Next()
+	switch {
 	case !c.valid:
-		it.waiting = slices.Delete(it.waiting, i, i+1)
+		it.ordered = slices.Delete(it.ordered, i, i+1)
 	case len(later) > 0 && compareCursors(later[0], c) < 0:
 		passed := 1 + sort.Search(len(later)-1, func(n int) bool { return compareCursors(later[n+1], c) >= 0 })
-		copy(it.waiting[i:], later[:passed])
-		it.waiting[i+passed] = c
+		copy(it.ordered[i:], later[:passed])
+		it.ordered[i+passed] = c
 	}
 }
 

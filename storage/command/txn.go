@@ -79,7 +79,7 @@ const (
 	ReasonConflict               Reason = 1  // another transaction holds a lock; the next attempt may succeed
 	ReasonWrongPartition         Reason = 2  // a key is not in this partition under the participant's ring
 	ReasonIdempotencyKeyReused   Reason = 3  // the idempotency key was used with another request body
-	ReasonIdempotencyKeyAnswered Reason = 4  // the idempotency key has a response, which is in the reply
+	ReasonIdempotencyKeyAnswered Reason = 4  // the idempotency key has a response; a NO contains it
 	ReasonIdempotencyKeyBusy     Reason = 5  // another transaction holds the idempotency key, or its response is not stored yet
 	ReasonRefused                Reason = 6  // a recovery or an abort ended the transaction
 	ReasonClosed                 Reason = 7  // the coordinator's incarnation is closed

@@ -144,13 +144,13 @@ func (s *step) run(prefix, from []byte) (next []byte, err error) {
 	return s.next, err
 }
 
-// itemBytes is about as many items as one step can use, if it writes an entry for each.
+// itemBytes limits the bytes of the items that one step reads. The other half of stepBytes is for the entries that it writes.
 const itemBytes = stepBytes / 2
 
 // readItems reads the first items below a prefix, from a key on. It returns the key after them, or nil if there is none.
 //
-// That key bounds the search for reverse records. After a drop those are all deleted, and the engine steps over each until merges have removed
-// it. Without the bound, each step of the next build would step over the whole rest of the partition.
+// That key bounds the search for reverse records. After a drop those are all deleted, and the engine steps over each until merges have
+// removed it. Without the bound, each step of the next build would step over the whole rest of the partition.
 func (s *step) readItems(prefix, from []byte) (until []byte, err error) {
 	start, end := layout.AppendItemKey(nil, s.partition, from), codec.PrefixEnd(layout.AppendItemKey(nil, s.partition, prefix))
 	size := 0

@@ -161,11 +161,14 @@ func (e *Engine) commit(writes *memTable) error {
 	return nil
 }
 
+// warmedAtOnce is the number of slots whose reads overlap.
+const warmedAtOnce = 32
+
 func (e *Engine) addToMutable(writes *memTable) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.current.commit++
-	for some := range slices.Chunk(writes.keys, updatedAtOnce) {
+	for some := range slices.Chunk(writes.keys, warmedAtOnce) {
 		for _, r := range some {
 			e.current.mutable.index.warm(writes.arena.at(r).tag())
 		}

@@ -104,7 +104,8 @@ func (e *Engine) updateCache(m *memTable) {
 	update := func() {
 		e.mu.Lock()
 		for _, c := range entries {
-			if e.cache.index.warm(c.tag()); !c.deleted() {
+			e.cache.index.warm(c.tag())
+			if !c.deleted() {
 				e.filter.add(c.tag())
 			}
 		}

@@ -235,8 +235,8 @@ func sortByKey(entries []entry) []entry {
 	return slices.CompactFunc(entries, func(a, b entry) bool { return bytes.Equal(a.key(), b.key()) })
 }
 
-// sortedWrites returns what the memtable changes in the inner engine, by ascending keys. It sorts each prefix by itself, because the keys of
-// one fit into the processor's cache, and often arrive in order.
+// sortedWrites returns the memtable's changes by ascending keys, so that the inner engine's own sort takes one pass. It sorts each prefix
+// by itself, because its keys fit into the processor's cache, and often arrive in order.
 func (m *memTable) sortedWrites() []engine.Write {
 	writes := make([]engine.Write, 0, len(m.keys))
 	for _, list := range slices.SortedFunc(slices.Values(m.lists), func(a, b prefixKeys) int { return cmp.Compare(a.prefix, b.prefix) }) {

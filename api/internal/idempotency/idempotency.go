@@ -2,8 +2,8 @@
 // partition that the hash belongs to as if it were a key itself.
 //
 // A hash usually belongs to another partition than the keys of its request. That gives the transaction one more participant. So a key
-// that a client generates begins with a place, which names a partition of the largest ring, as in "ringkv-at-07f-". Its hash belongs to
-// that partition. Each partition of a smaller ring is a run of those, so the place holds for any number of partitions.
+// that a client generates begins with a place, as in "ringkv-at-07f-". That names one of 4,096 partitions, the most that a cluster can
+// have, and its hash belongs to that one. Each partition of a smaller ring is a run of those, so the place holds for any cluster.
 //
 // Nodes of 0.9.0 ignore places. A client therefore generates one only from feature.PlacedResponses on. Stored data depends on all of this.
 package idempotency

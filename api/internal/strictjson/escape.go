@@ -26,7 +26,8 @@ func plainLen[T string | []byte](b T) int {
 // AppendEscaped appends b, a part of valid UTF-8, without the quotes around it.
 func AppendEscaped[T string | []byte](dst []byte, b T) []byte {
 	for n := plainLen(b); n < len(b); n = plainLen(b) {
-		dst, b = appendEscape(append(dst, b[:n]...), b[n]), b[n+1:]
+		dst = appendEscape(append(dst, b[:n]...), b[n])
+		b = b[n+1:]
 	}
 	return append(dst, b...)
 }

@@ -99,7 +99,8 @@ func (s *Scanner) Word() ([]byte, error) {
 // plain advances to the next quote or backslash.
 func (s *Scanner) plain() error {
 	start := s.pos
-	switch s.pos += plainLen(s.text[start:]); {
+	s.pos += plainLen(s.text[start:])
+	switch {
 	case s.pos == len(s.text):
 		return s.syntax("")
 	case s.text[s.pos] < ' ':

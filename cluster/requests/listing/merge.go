@@ -63,7 +63,8 @@ func mergeRuns(runs [][]Item) []Item {
 	items := slices.Grow([]Item(nil), count)
 	for len(runs) > 0 {
 		items = append(items, runs[0][0])
-		if runs[0] = runs[0][1:]; len(runs[0]) == 0 {
+		runs[0] = runs[0][1:]
+		if len(runs[0]) == 0 {
 			runs[0], runs = runs[len(runs)-1], runs[:len(runs)-1]
 		}
 		siftDown(runs)

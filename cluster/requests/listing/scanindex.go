@@ -61,8 +61,9 @@ func (r *scanRequest) usesIndex() bool {
 	return len(r.partitions) > 1 || r.Definitions && len(r.partitions) > 0
 }
 
-// narrowByIndex ends the range of a request where its entries in the node's index end, and returns that place, if the page is so long that
-// the node should scan each partition. Those scans then read no item beyond the page. If the index is of no use, it changes nothing.
+// narrowByIndex prepares a page that is so long that a scan of each partition costs less than the index. It ends the range of req after
+// req.entries entries, clears req.entries, and returns the new end. The scans then read no item beyond the page. For any other page it
+// changes nothing, and returns nil.
 func (r *Lister) narrowByIndex(v engine.View, req *scanRequest) (next []byte) {
 	partitions := r.cfg.Router.Ring()
 	if partitions == nil || !req.usesIndex() || req.Filter.selects() || req.Delimiter != "" || req.Definitions {

@@ -115,8 +115,8 @@ func (b *breadthRun) measure(ctx context.Context, s subject, f *feature, d *data
 		j.Seconds = b.cfg.duration.Seconds()
 	}
 	c := s.servers()
-	if b, ok := s.(*build); ok && f.name == "consume" {
-		if err := cmp.Or(b.client.CreateGroup(ctx, j.Group()), awaitCleanup(ctx, s, idle, false)); err != nil {
+	if own, ok := s.(*build); ok && f.name == "consume" {
+		if err := cmp.Or(own.client.CreateGroup(ctx, j.Group()), awaitCleanup(ctx, s, idle, false)); err != nil {
 			return err
 		}
 	}
@@ -133,7 +133,7 @@ func (b *breadthRun) measure(ctx context.Context, s subject, f *feature, d *data
 	done, err := s.use(ctx, d, &j)
 	r := &result{ops: done.Operations, elapsed: done.Elapsed, clientCPU: done.CPU, max: longestWait()}
 	if err == nil && f.writes {
-		err = awaitCleanup(ctx, s, idle, f.leaves == absent || f.name == "update-all")
+		err = awaitCleanup(ctx, s, idle, f.sweeps)
 	}
 	after, errCPU := c.cpu()
 	if err := errors.Join(err, errCPU); err != nil {

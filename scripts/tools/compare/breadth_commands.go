@@ -17,6 +17,7 @@ import (
 // commandLine returns the arguments with which the command line uses a feature. file is the dataset's export or backup.
 func commandLine(j *job.Job, r *rand.Rand, file string) []string {
 	key := j.Key(r.IntN(max(j.Count, 1)))
+	start := strconv.Itoa(r.IntN(job.MaxAmount * 0.9))
 	return map[string][]string{
 		"get":        {"get", key},
 		"put":        {"put", key, "-"},
@@ -34,7 +35,7 @@ func commandLine(j *job.Job, r *rand.Rand, file string) []string {
 		"total":      {"totals", j.Prefix, "--group-by", "/state", "--of", "/amount"},
 		"backup":     {"backup", "-", "--prefix", j.Prefix},
 		"index":      {"index", "create", job.Index, "--prefix", j.Prefix, "--field", "/amount:number"},
-		"query-page": {"query", job.Index, "--start", strconv.Itoa(r.IntN(job.MaxAmount * 0.9)), "--limit", strconv.Itoa(job.PageRecords), "--values"},
+		"query-page": {"query", job.Index, "--start", start, "--limit", strconv.Itoa(job.PageRecords), "--values"},
 		"query":      {"query", job.Index, "--values"},
 		"update-all": {"update-all", j.Prefix, "--progress", j.Scratch + "progress", "--patch", `{"checked":true}`},
 		"delete":     {"delete", "--prefix", j.Prefix, "--yes"},

@@ -37,6 +37,7 @@ type feature struct {
 	input      input
 	interfaces string // separated by spaces
 	writes     bool   // the cleanup after it counts
+	sweeps     bool   // that includes a sweep
 	once       bool   // it is not repeated
 	needs      state  // 0 means stored
 	leaves     state  // likewise
@@ -76,8 +77,8 @@ var features = []feature{
 	{name: "index", input: records, interfaces: "cli", writes: true, once: true, leaves: indexed},
 	{name: "query-page", input: records, interfaces: "http " + libraries + " cli", needs: indexed, leaves: indexed},
 	{name: "query", input: records, interfaces: libraries + " cli", needs: indexed, leaves: indexed},
-	{name: "update-all", input: records, interfaces: "cli", writes: true, once: true},
-	{name: "delete", input: records, interfaces: "cli", writes: true, once: true, leaves: absent},
+	{name: "update-all", input: records, interfaces: "cli", writes: true, sweeps: true, once: true},
+	{name: "delete", input: records, interfaces: "cli", writes: true, sweeps: true, once: true, leaves: absent},
 	{name: "restore", input: records, interfaces: "cli", writes: true, once: true, needs: absent},
 }
 

@@ -185,7 +185,7 @@ func (p *peer) steps(ctx context.Context, d *dataset, j *job.Job) map[string]fun
 		"csv":      copyOut("(SELECT key, value->>'state', value->>'amount' FROM TABLE_ ORDER BY key) TO STDOUT CSV"),
 		"du":       all("SELECT split_part(key, '/', 1), count(*), sum(length(key) + pg_column_size(value)) FROM TABLE_ GROUP BY 1"),
 		"count":    all("SELECT count(*) FROM TABLE_"),
-		"total":    all("SELECT value->>'state', count(*), sum(" + amountField + "), min(" + amountField + "), max(" + amountField + ") FROM TABLE_ GROUP BY 1"),
+		"total":    all(fmt.Sprintf("SELECT value->>'state', count(*), sum(%[1]s), min(%[1]s), max(%[1]s) FROM TABLE_ GROUP BY 1", amountField)),
 		"backup":   copyOut("TABLE_ TO STDOUT"),
 		"index":    all(createIndex, "ANALYZE TABLE_"),
 		"query-page": func() (int, error) {

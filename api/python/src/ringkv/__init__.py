@@ -12,8 +12,8 @@ It is one file and needs only the standard library of Python 3.9 or later: insta
 Keys and values may be given as str or bytes; str is encoded as UTF-8. Keys come back as str, values as bytes. A key that
 is not UTF-8 comes back with surrogate escapes, like file names in Python, and is accepted in that form.
 
-Every write takes effect exactly once, even if nodes die meanwhile: the client sends it as a transaction with an idempotency
-key, and again to the next node until one answers. Durations are seconds or timedeltas.
+Every write takes effect exactly once, even if nodes die meanwhile: the client sends it with an idempotency key, and again to
+the next node until one answers. Durations are seconds or timedeltas.
 
 A client may be shared by threads, and inherited by a forked process. Locks and ephemeral keys stay with the process that has
 acquired them. An inherited watch connects anew. The calls of a Client block: under asyncio, use AsyncClient.

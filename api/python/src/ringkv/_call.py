@@ -63,6 +63,7 @@ class _Call:
         self.once = False  # the first refusal ends the call, unless an attempt is in doubt
         self.failure: Error = UnavailableError("there was no time to ask a node")
         self._doubt = token is not None  # an attempt without a clear answer may have taken effect, or may do so later
+        self._unreached = ""  # about the last node that did not get the request
         self._untrusted = ""  # about the last node that runs, but whose certificate was refused
         self._foreign: Dict[str, _Answer] = {}  # by address: what other programs have answered
         self._after = 0.0  # the node's Retry-After
@@ -92,7 +93,7 @@ class _Call:
         """The error of a call whose next attempt is too late."""
         if self.failure.node:
             return self.failure
-        return UnavailableError(f"{self.request.op}: it was not sent: too little time was left{why}")
+        return UnavailableError(f"{self.request.op}: it was not sent: too little time was left{why}{self._unreached}")
 
     def node_millis(self) -> int:
         """How long the node may take for an attempt that begins now."""
@@ -117,6 +118,7 @@ class _Call:
             self.failure.node = node.address
         if not self.failure.node:
             self.failure = UnavailableError(f"{node.address} does not answer: {cause}")
+            self._unreached = f" (last: {self.failure})"
 
     def no_answer(self, node: _Node, cause: Exception) -> None:
         """Notes that the request may have arrived, but got no complete answer."""

@@ -535,7 +535,7 @@ class Client(_IndexCalls, _UpdateCalls):
 
         A call of handle that has run for 30 s is reported as failing too. It goes on, and may still commit, unless it has exceeded a
         timeout that is given here. That also limits each request of a transaction. Threads handle concurrency journals at a time. The
-        default is 8, and up to 64 further ones with such a call or in a commit.
+        default is 8, and up to 64 further ones with such a call. Up to 32 of those may instead wait for a commit.
 
         The group reports to the cluster. Health warns if an entry has waited longer than max_lag, if no worker has reported for that
         long, or if a journal needs an operator. max_lag is at least takeover, and by default five minutes.

@@ -85,7 +85,7 @@ class _Cluster:
         self.follow(node, found, deadline)
         if found and found != self._placing:
             level = answer.headers.get("ringkv-level", "")
-            if level.isascii() and level.isdigit() and float(level) >= _PLACING_LEVEL:
+            if level.isascii() and level.isdigit() and len(level) < 10 and int(level) >= _PLACING_LEVEL:
                 self._placing = found
 
     def is_placing(self) -> bool:

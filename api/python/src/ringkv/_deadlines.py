@@ -18,8 +18,6 @@ _PARTING = 2.0  # the time limit of cleanup: deleting an ephemeral key, releasin
 def _share(deadline: float, parts: int, most: float) -> float:
     """A part of the time until the deadline, so that some remains to ask another node. With less than 0.5 s, distant ones would fail."""
     left = deadline - time.monotonic()
-    if left >= most * parts and most >= 0.001:  # This is the usual case.
-        return most
     return max(0.001, min(most, left, max(0.5, left / parts)))
 
 

@@ -13,10 +13,10 @@ from ._protocols import _Requester
 _PLACE = re.compile("ringkv-at-[0-9a-f]{3}-")
 
 
-def _new_idempotency_key(client: _Requester, beside: bytes) -> str:
-    """Returns a random idempotency key. If the cluster can do that, it stores the answer in the partition of the full key beside."""
+def _new_idempotency_key(client: _Requester, key: bytes) -> str:
+    """Returns a random idempotency key. From feature level 18 on, it names the partition of a full key, which then stores the answer."""
     random_text = os.urandom(16).hex()
-    return f"ringkv-at-{_ring_hash(beside) >> 52:03x}-{random_text}" if client._cluster.is_placing() else random_text
+    return f"ringkv-at-{_ring_hash(key) >> 52:03x}-{random_text}" if client._cluster.is_placing() else random_text
 
 
 def _place(idempotency_key: str) -> str:

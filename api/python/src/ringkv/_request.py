@@ -74,7 +74,7 @@ class _Guarded:
             sent = self._sock.send(data)  # Most requests fit at once. Without a timeout, that saves two system calls.
         except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
             sent = 0
-        rest = memoryview(data)[sent:] if sent < len(data) else None
+        rest = memoryview(data)[sent:]
         while rest:
             rest = rest[self._wait_for(self._sock.send, rest) :]
 

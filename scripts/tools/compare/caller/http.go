@@ -66,7 +66,8 @@ func httpSteps(ctx context.Context, j *job.Job) map[string]step {
 			})
 		},
 		"total": func() (int, error) {
-			_, err := post(api.PathTotals, object{"prefix": j.Prefix, "group_by": []object{{"field": "/state"}}, "of": []object{{"field": "/amount"}}})
+			totals := object{"prefix": j.Prefix, "group_by": []object{{"field": "/state"}}, "of": []object{{"field": "/amount"}}}
+			_, err := post(api.PathTotals, totals)
 			return j.Count, err
 		},
 		"query-page": func() (int, error) {
