@@ -144,6 +144,7 @@ func TestRestoreAndImportOfABackupWithIndexes(t *testing.T) {
 		to.must("undo", to.nodes[0].restores.GiveUp(t.Context(), ""))
 		to.wantDefinitions("after the undo", own)
 
+		StartTxns(t, to.nodes[0])
 		_, err := to.nodes[0].restores.Import(t.Context(), bytes.NewReader(file), backups.ImportOptions{Prefix: []byte("parcels/"), Into: []byte("own/")})
 		to.must("import", err)
 		to.wantDefinitions("after the import", own)

@@ -15,11 +15,15 @@ import (
 	"github.com/ringkv/ringkv/internal/test/rot"
 )
 
+// StartTxns gives a node the coordinator that its imports need. coordinator_test.go sets it: this package cannot import wholenode.
+var StartTxns func(*testing.T, *Node)
+
 // TestImportBeside restores the keys of one prefix under another one, beside keys that clients use.
 func TestImportBeside(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		n := c.nodes[0]
+		StartTxns(t, n)
 		write := func(w keys.Write) {
 			t.Helper()
 			_, _, err := n.Write(t.Context(), w)
