@@ -24,6 +24,8 @@ const (
 var (
 	// errMoved is returned when another worker or an operator has changed the position, or deleted the journal, since a turn read it.
 	errMoved = errors.New("another worker has moved the position")
+	// errNeedsPlace is returned when the function must run again, but the turn has left its place to another one during the commit.
+	errNeedsPlace = errors.New("the turn must wait for its place")
 	// errNotShared is returned when the writes for one entry have hidden a key from the next one.
 	errNotShared = errors.New("the entries cannot share a transaction")
 )
@@ -56,7 +58,10 @@ func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err er
 	var own int // conditions of the function
 	err = t.c.Txn(ctx, func(tx *Tx) (err error) {
 		if !tx.firstRun {
-			if t.due.committing || tried == 1 && time.Since(began) >= stallTime {
+			if t.due.committing {
+				return errNeedsPlace
+			}
+			if tried == 1 && time.Since(began) >= stallTime {
 				return fmt.Errorf("%w: other writers keep changing what the function reads or writes", ErrConflict)
 			}
 			entries = entries[:max(tried/2, 1)] // a shorter run meets fewer writes
@@ -66,7 +71,7 @@ func (t *turn) commit(ctx context.Context, remaining []Entry) (tried int, err er
 			return err
 		}
 		last, own = tx, len(tx.conditions)
-		if len(tx.readSet)+len(tx.lists) == 0 { // without reads it causes no further run
+		if len(tx.readSet)+len(tx.lists) == 0 && !t.keepsPlace { // without reads it seldom needs a further run
 			t.queue.markCommitting(t.due)
 		}
 		t.addPosition(tx, entries[tried-1].Position.Number)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/ringkv/ringkv/internal/routine"
@@ -140,54 +141,56 @@ func (w *worker) scan(ctx context.Context, request scanRequest) error {
 	w.reporting.Unlock()
 	advanced := time.Now()
 	s := &groupScan{c: w.c, group: w.group}
+	found := make(chan foundJournal, mostSharing)
+	var sorter sync.WaitGroup
+	sorter.Go(func() { w.addSorted(found, request) })
+	defer sorter.Wait()
+	defer close(found)
 	largest, _ := ring.New(ring.MaxPartitions) // that number is valid
-	found := foundJournals{worker: w, request: request, largest: largest}
 	s.visit = func(journal JournalStatus) error {
 		if (isFolder(journal.Name) || !journal.settled()) && w.members.owns(journal.Name) {
-			found.add(journal)
-		}
-		if len(found.list) > 0 && (len(found.list) >= sortedJournals || time.Since(found.since) >= sortingTime) {
-			found.flush()
+			key := w.c.space.full(w.group.Journals + journal.Name)
+			found <- foundJournal{journal.Name, journal.Last, largest.Partition([]byte(key))}
 		}
 		advanced = time.Now()
 		return nil
 	}
-	return outlastScan(ctx, &advanced, w.report, func(ctx context.Context) error {
-		defer found.flush()
-		return s.run(ctx)
-	})
+	return outlastScan(ctx, &advanced, w.report, s.run)
 }
 
-// foundJournals are those that a scan has found, but not yet made due. They become due in the order of their partitions. The turns that
-// run at one time then share their reads and log writes.
-type foundJournals struct {
-	*worker
-	request scanRequest
-	largest *ring.Ring // the order of its partitions holds for all rings
-	list    []foundJournal
-	since   time.Time // when the first of the list was found
-}
-
+// foundJournal is one that a scan has found, but not yet made due.
 type foundJournal struct {
 	name      string
 	last      int64
-	partition ring.PartitionID
+	partition ring.PartitionID // among ring.MaxPartitions, whose order holds for all rings
 }
 
-func (f *foundJournals) add(journal JournalStatus) {
-	if len(f.list) == 0 {
-		f.since = time.Now()
+// addSorted makes journals due in the order of their partitions, until found is closed. The turns that run at one time then share their
+// reads and log writes.
+func (w *worker) addSorted(found <-chan foundJournal, request scanRequest) {
+	for first := range found {
+		some := appendFound([]foundJournal{first}, found)
+		slices.SortStableFunc(some, func(a, b foundJournal) int { return cmp.Compare(a.partition, b.partition) })
+		for _, j := range some {
+			w.queue.addWhenRoom(j.name, j.last, request)
+		}
 	}
-	key := f.c.space.full(f.group.Journals + journal.Name)
-	f.list = append(f.list, foundJournal{journal.Name, journal.Last, f.largest.Partition([]byte(key))})
 }
 
-func (f *foundJournals) flush() {
-	slices.SortStableFunc(f.list, func(a, b foundJournal) int { return cmp.Compare(a.partition, b.partition) })
-	for _, j := range f.list {
-		f.queue.addWhenRoom(j.name, j.last, f.request)
+// appendFound appends the journals that are sorted together.
+func appendFound(some []foundJournal, found <-chan foundJournal) []foundJournal {
+	for over := time.After(sortingTime); len(some) < sortedJournals; {
+		select {
+		case j, open := <-found:
+			if !open {
+				return some
+			}
+			some = append(some, j)
+		case <-over:
+			return some
+		}
 	}
-	f.list = f.list[:0]
+	return some
 }
 
 // outlastScan is outlast. It reports the error once stallTime has passed since the scan has last advanced.

@@ -188,3 +188,55 @@ func (p *peak) during(d time.Duration) {
 	defer p.mu.Unlock()
 	p.running--
 }
+
+// The function reads nothing and takes 200 ms, so each entry has a commit of its own. A conflict aborts that of entry 1, once.
+func TestOneConflictInTheMiddleOfATurnIsNoProblem(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		want := m.fill(1, 5)
+		var armed atomic.Bool
+		var calls atomic.Int64
+		m.cluster.Nodes[0].Intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			aborted := r.URL.Path == api.PathTxn && armed.CompareAndSwap(true, false)
+			if aborted {
+				clienttest.WriteProblem(w, r, api.ErrConflict)
+			}
+			return aborted
+		})
+		m.start(newClient(t, client.Config{Nodes: m.cluster.Addrs(), Direct: true, MaxAttempts: 1}), pointsGroup,
+			func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+				time.Sleep(200 * time.Millisecond)
+				armed.Store(calls.Add(1) == 1)
+				return countEntry(ctx, tx, e)
+			})
+		m.wantPoints(time.Minute, want)
+		m.wantReported()
+	})
+}
+
+// The second page of the journals hangs, as on a frozen node. The journals of the first page need not wait for it.
+func TestJournalsThatAScanHasFoundDoNotWaitForItsNextPage(t *testing.T) {
+	testnet.Virtual(t, func(t *testing.T) {
+		m := newMarket(t)
+		m.fill(1200, 1)
+		m.create(pointsGroup)
+		var hung, handled atomic.Int64
+		m.cluster.Nodes[0].Intercept(func(_ http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path != api.PathKV || r.URL.Query().Get(api.QueryCursor) == "" {
+				return false
+			}
+			hung.Add(1)
+			<-r.Context().Done()
+			return true
+		})
+		m.start(m.newClient(), pointsGroup, func(ctx context.Context, tx *client.Tx, e client.GroupEntry) error {
+			handled.Add(1)
+			return countEntry(ctx, tx, e)
+		})
+		time.Sleep(3 * time.Second)
+		if handled.Load() == 0 {
+			t.Errorf("no journal is handled after 3 s; %d requests hang", hung.Load())
+		}
+		time.Sleep(2 * time.Minute)
+	})
+}

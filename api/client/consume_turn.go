@@ -55,7 +55,8 @@ type turn struct {
 	reader  journalReader // at the position
 	allowed []string      // the full prefixes that the function may write; nil for all
 
-	cancel context.CancelFunc // ends the calls of the function
+	keepsPlace bool               // also during its commits, because one has lost a conflict
+	cancel     context.CancelFunc // ends the calls of the function
 }
 
 func (t *turn) examineFolder(ctx context.Context) turnResult {
@@ -185,6 +186,9 @@ func (t *turn) handle(ctx context.Context, view *journalView) turnResult {
 		switch {
 		case errors.Is(err, errMoved):
 			return turnMore
+		case errors.Is(err, errNeedsPlace):
+			t.keepsPlace = true
+			continue
 		case err != nil && tried > 1 && ctx.Err() == nil:
 			pace.share = 1
 			continue

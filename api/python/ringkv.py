@@ -46,6 +46,7 @@ import json
 import logging
 import math
 import os
+import queue
 import random
 import re
 import socket
@@ -5862,6 +5863,10 @@ _JOURNAL_TURN = 0.25  # how long a worker stays with one journal while others wa
 _STALL = 30.0  # how long a call of handle may run, or reads may fail, until a worker reports that
 
 
+class _NeedsPlace(Exception):
+    """handle must run again, but the turn has left its place to another one during the commit."""
+
+
 class _TurnClient(_GroupClient, Protocol):
     def run_transaction(self, fn: Callable[[Tx], T], *, timeout: Optional[Seconds] = None) -> T: ...
 
@@ -5904,6 +5909,7 @@ class _JournalTurn:
         self._key, self._position_key, self._problem_key = worker.group.keys(due.name)
         self._tried = 0  # for how many entries the last run of a transaction has called handle
         self._abandoned = False  # it must commit nothing more
+        self._keeps_place = False  # also during its commits, because one has lost a conflict
 
         self._lock = threading.Lock()  # guards _call and _reporter
         self._call: Optional[Tuple[int, float]] = None  # the entry's number and the start, while handle runs
@@ -5977,6 +5983,9 @@ class _JournalTurn:
             while handled < len(entries) and not worker.ended.is_set():
                 try:
                     self._commit(entries[handled : handled + due.share])
+                except _NeedsPlace:
+                    self._keeps_place = True
+                    continue
                 except Exception as e:
                     if self._abandoned or self._has_moved(e):
                         return "more"
@@ -5998,11 +6007,13 @@ class _JournalTurn:
         """Calls handle for the first entries, in one transaction with the new position."""
         due = self._due
         self._tried = runs = 0
+        self._worker.due.continue_turn(due)
 
         def transaction(tx: Tx) -> Tx:
             nonlocal runs
             runs += 1
-            self._worker.due.continue_turn(due)
+            if due.committing:
+                raise _NeedsPlace()
             if self._abandoned or self._worker.ended.is_set():
                 raise TimeoutError("the worker has given up this call")
             tx._deadline = math.inf  # each request has its own time limit, however long handle takes
@@ -6010,7 +6021,8 @@ class _JournalTurn:
             self._worker.start.check_writes(self._definition, tx._then)
             if self._status.stored_problem:
                 tx.delete(self._problem_key)
-            if not tx._read and not tx._listed._if and self._worker.due.mark_committing(due):  # with reads, rivals would only conflict
+            may_run_again = tx._read or tx._listed._if or self._keeps_place
+            if not may_run_again and self._worker.due.mark_committing(due):
                 self._worker.add_turn_threads()
             position = f"{entries[self._tried - 1].number}@{self._status.id}"
             return self._worker.group.put_position(self._if_unmoved(tx), self._name, position)
@@ -6578,34 +6590,35 @@ class _Worker:
                 self._during = _ScanRequest()
 
     def _scan(self) -> None:
-        """Makes journals due in the order of their partitions. The turns that run at one time then share their reads and log writes."""
+        """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
         with self._reporting:
             self._reported.clear()
-        found: List[Tuple[str, int]] = []
-
-        def flush() -> None:
-            found.sort(key=lambda journal: _ring_hash(_full(self.client._prefix, self.journals + journal[0])))
-            for name, number in found:
-                self.due.add(name, number, self._during)
-            found.clear()
-
-        since = 0.0  # when the first of found was found
+        found: queue.Queue[Optional[Tuple[str, int]]] = queue.Queue(_SORTED)
+        sorter = self.spawn(functools.partial(self._add_sorted, found))
         try:
-            for journal in self._unsettled(flush):
-                if journal:
-                    since = since if found else time.monotonic()
-                    found.append(journal)
-                if found and (len(found) >= _SORTED or time.monotonic() >= since + _SORTING):
-                    flush()
+            for journal in self._unsettled():
+                found.put(journal)
         finally:
-            flush()
+            found.put(None)
+            sorter.join()
 
-    def _unsettled(self, before_pause: Callable[[], None]) -> Iterator[Optional[Tuple[str, int]]]:
-        """Yields each journal of this worker whose position is not at its last entry, with that entry's number, and each folder without a
-        journal. It yields None for any other journal.
-        """
+    def _add_sorted(self, found: queue.Queue[Optional[Tuple[str, int]]]) -> None:
+        """Makes journals due in the order of their partitions, until None. Turns that run at one time then share reads and log writes."""
+        while first := found.get():
+            some: List[Optional[Tuple[str, int]]] = [first]
+            over = time.monotonic() + _SORTING
+            with contextlib.suppress(queue.Empty):
+                while some[-1] and len(some) < _SORTED:
+                    some.append(found.get(timeout=max(over - time.monotonic(), 0.0)))
+            for name, number in sorted(filter(None, some), key=lambda j: _ring_hash(_full(self.client._prefix, self.journals + j[0]))):
+                self.due.add(name, number, self._during)
+            if not some[-1]:
+                return
+
+    def _unsettled(self) -> Iterator[Tuple[str, int]]:
+        """Yields what a scan makes due, each with the number of its last entry."""
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        for name, counter, position, problem in self._rows(before_pause):
+        for name, counter, position, problem in self._rows():
             if self.ended.is_set():
                 return
             journals = [earlier for earlier in journals if name.startswith(earlier)]
@@ -6617,18 +6630,14 @@ class _Worker:
                 due = problem is not None or not position or (position.value, position.content_type) != (end, _POSITION_TYPE)
             else:  # another key of the group
                 continue
-            number = int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0
-            yield (name, number) if due and self.owns(name) else None
+            if due and self.owns(name):
+                yield name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0
 
-    def _rows(self, before_pause: Callable[[], None] = lambda: None) -> Iterator[_Row]:
+    def _rows(self) -> Iterator[_Row]:
         def advanced() -> None:
             self._scan_advanced = time.monotonic()
 
-        def pause(error: Exception) -> bool:
-            before_pause()
-            return self._pause_scan(error, self.ended)
-
-        return self.group.rows(pause, advanced)
+        return self.group.rows(lambda error: self._pause_scan(error, self.ended), advanced)
 
     def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
         """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""

@@ -181,6 +181,58 @@ class TestStalls(CommandTest):
             eventually("it has tried again", lambda: len(tried) > 2)
         self.assertEqual(sum("takes no report" in line for line in logs.output), 1)
 
+    def test_wait_for_a_place_leaves_time_for_another_run(self):
+        """Eight calls of 2.5 s take all places during the first commit of {fast}. Its second commit then meets one conflict."""
+        send, commits, fast, busy = self.kv._send, [], threading.local(), threading.Semaphore(0)
+
+        def handle(tx, entry):
+            fast.now = entry.name == "{fast}"
+            if not fast.now:
+                busy.release()
+            time.sleep(0.11 if fast.now else 2.5)
+            count(tx, entry)
+
+        def held(request, timeout):
+            if request.op == "transaction" and getattr(fast, "now", False) and b"points/{fast}" in (request.body or b""):
+                commits.append(request)
+                if len(commits) == 1:
+                    for worker in self.kv._workers:
+                        worker.add_turn_threads()  # as after any earlier backlog
+                    for i in range(8):
+                        self.append(f"{{{i}}}", "a")
+                    for _ in range(8):
+                        busy.acquire(timeout=0.3)
+                if len(commits) == 2:
+                    raise ringkv.ConflictError("transaction: a key was locked")
+            return send(request, timeout)
+
+        self.append("{fast}", "abc")
+        with mock.patch.object(self.kv, "_send", held):
+            self.start(handle, timeout=4)
+            eventually("all are handled", lambda: self.points() == 11)
+        self.assertEqual([p.reason for p in self.problems], [])
+
+    def test_found_journals_do_not_wait_for_the_next_page(self):
+        """The second page of the journals takes 5 s."""
+        send, called, during = self.kv._send, threading.Event(), []
+
+        def held(request, timeout):
+            if request.method == "GET" and request.target.startswith("/v1/kv?") and "cursor=" in request.target and not during:
+                during.append(called.wait(5))
+            return send(request, timeout)
+
+        self.define()
+        self.kv.append("j/{0}", "a")
+        for first in range(1, 601, 100):
+            txn = self.kv.txn()
+            for i in range(first, first + 100):
+                txn.append(f"j/{{{i}}}", "a")
+            txn.commit()
+        with mock.patch.object(self.kv, "_send", held):
+            self.start(lambda tx, entry: called.set())
+            eventually("the second page is sent", lambda: during)
+        self.assertEqual(during, [True])
+
     def test_worker_outlasts_a_limit_at_its_start(self):
         refusal = ringkv.UnavailableError("too many requests")
         refusal.code = "too_many_requests"

@@ -28,6 +28,10 @@ _JOURNAL_TURN = 0.25  # how long a worker stays with one journal while others wa
 _STALL = 30.0  # how long a call of handle may run, or reads may fail, until a worker reports that
 
 
+class _NeedsPlace(Exception):
+    """handle must run again, but the turn has left its place to another one during the commit."""
+
+
 class _TurnClient(_GroupClient, Protocol):
     def run_transaction(self, fn: Callable[[Tx], T], *, timeout: Optional[Seconds] = None) -> T: ...
 
@@ -70,6 +74,7 @@ class _JournalTurn:
         self._key, self._position_key, self._problem_key = worker.group.keys(due.name)
         self._tried = 0  # for how many entries the last run of a transaction has called handle
         self._abandoned = False  # it must commit nothing more
+        self._keeps_place = False  # also during its commits, because one has lost a conflict
 
         self._lock = threading.Lock()  # guards _call and _reporter
         self._call: Optional[Tuple[int, float]] = None  # the entry's number and the start, while handle runs
@@ -143,6 +148,9 @@ class _JournalTurn:
             while handled < len(entries) and not worker.ended.is_set():
                 try:
                     self._commit(entries[handled : handled + due.share])
+                except _NeedsPlace:
+                    self._keeps_place = True
+                    continue
                 except Exception as e:
                     if self._abandoned or self._has_moved(e):
                         return "more"
@@ -164,11 +172,13 @@ class _JournalTurn:
         """Calls handle for the first entries, in one transaction with the new position."""
         due = self._due
         self._tried = runs = 0
+        self._worker.due.continue_turn(due)
 
         def transaction(tx: Tx) -> Tx:
             nonlocal runs
             runs += 1
-            self._worker.due.continue_turn(due)
+            if due.committing:
+                raise _NeedsPlace()
             if self._abandoned or self._worker.ended.is_set():
                 raise TimeoutError("the worker has given up this call")
             tx._deadline = math.inf  # each request has its own time limit, however long handle takes
@@ -176,7 +186,8 @@ class _JournalTurn:
             self._worker.start.check_writes(self._definition, tx._then)
             if self._status.stored_problem:
                 tx.delete(self._problem_key)
-            if not tx._read and not tx._listed._if and self._worker.due.mark_committing(due):  # with reads, rivals would only conflict
+            may_run_again = tx._read or tx._listed._if or self._keeps_place
+            if not may_run_again and self._worker.due.mark_committing(due):
                 self._worker.add_turn_threads()
             position = f"{entries[self._tried - 1].number}@{self._status.id}"
             return self._worker.group.put_position(self._if_unmoved(tx), self._name, position)

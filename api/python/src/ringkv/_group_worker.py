@@ -8,6 +8,7 @@ import hashlib
 import json
 import logging
 import math
+import queue
 import random
 import re
 import threading
@@ -462,34 +463,35 @@ class _Worker:
                 self._during = _ScanRequest()
 
     def _scan(self) -> None:
-        """Makes journals due in the order of their partitions. The turns that run at one time then share their reads and log writes."""
+        """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
         with self._reporting:
             self._reported.clear()
-        found: List[Tuple[str, int]] = []
-
-        def flush() -> None:
-            found.sort(key=lambda journal: _ring_hash(_full(self.client._prefix, self.journals + journal[0])))
-            for name, number in found:
-                self.due.add(name, number, self._during)
-            found.clear()
-
-        since = 0.0  # when the first of found was found
+        found: queue.Queue[Optional[Tuple[str, int]]] = queue.Queue(_SORTED)
+        sorter = self.spawn(functools.partial(self._add_sorted, found))
         try:
-            for journal in self._unsettled(flush):
-                if journal:
-                    since = since if found else time.monotonic()
-                    found.append(journal)
-                if found and (len(found) >= _SORTED or time.monotonic() >= since + _SORTING):
-                    flush()
+            for journal in self._unsettled():
+                found.put(journal)
         finally:
-            flush()
+            found.put(None)
+            sorter.join()
 
-    def _unsettled(self, before_pause: Callable[[], None]) -> Iterator[Optional[Tuple[str, int]]]:
-        """Yields each journal of this worker whose position is not at its last entry, with that entry's number, and each folder without a
-        journal. It yields None for any other journal.
-        """
+    def _add_sorted(self, found: queue.Queue[Optional[Tuple[str, int]]]) -> None:
+        """Makes journals due in the order of their partitions, until None. Turns that run at one time then share reads and log writes."""
+        while first := found.get():
+            some: List[Optional[Tuple[str, int]]] = [first]
+            over = time.monotonic() + _SORTING
+            with contextlib.suppress(queue.Empty):
+                while some[-1] and len(some) < _SORTED:
+                    some.append(found.get(timeout=max(over - time.monotonic(), 0.0)))
+            for name, number in sorted(filter(None, some), key=lambda j: _ring_hash(_full(self.client._prefix, self.journals + j[0]))):
+                self.due.add(name, number, self._during)
+            if not some[-1]:
+                return
+
+    def _unsettled(self) -> Iterator[Tuple[str, int]]:
+        """Yields what a scan makes due, each with the number of its last entry."""
         journals: List[str] = []  # the earlier ones whose folders may still follow: "{7}-old" sorts between "{7}" and "{7}/"
-        for name, counter, position, problem in self._rows(before_pause):
+        for name, counter, position, problem in self._rows():
             if self.ended.is_set():
                 return
             journals = [earlier for earlier in journals if name.startswith(earlier)]
@@ -501,18 +503,14 @@ class _Worker:
                 due = problem is not None or not position or (position.value, position.content_type) != (end, _POSITION_TYPE)
             else:  # another key of the group
                 continue
-            number = int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0
-            yield (name, number) if due and self.owns(name) else None
+            if due and self.owns(name):
+                yield name, int(counter.value) if counter and re.fullmatch(rb"[0-9]{1,19}", counter.value) else 0
 
-    def _rows(self, before_pause: Callable[[], None] = lambda: None) -> Iterator[_Row]:
+    def _rows(self) -> Iterator[_Row]:
         def advanced() -> None:
             self._scan_advanced = time.monotonic()
 
-        def pause(error: Exception) -> bool:
-            before_pause()
-            return self._pause_scan(error, self.ended)
-
-        return self.group.rows(pause, advanced)
+        return self.group.rows(lambda error: self._pause_scan(error, self.ended), advanced)
 
     def _pause_scan(self, error: Exception, stop: threading.Event) -> bool:
         """Is _pause_after, but also reports the error if the scan has not advanced for _STALL."""
