@@ -88,7 +88,7 @@ func goalsOf(manyKeys int) []goal {
 		single("16 random keys read in one transaction", loadRead16, loadRead16, 1),
 		single("16 random keys written in one transaction", loadWrite16, loadWrite16, 1.5),
 		single("get of 1 MiB", loadLarge, loadLarge, 1),
-		asBefore(loadPut), asBefore(loadGet), asBefore(loadSwap), asBefore(loadAdd),
+		asBefore(loadPut), asBefore(loadGet), asBefore(loadSwap), asBefore(loadAdd), asBefore(loadWrite16),
 	}
 }
 
