@@ -8,7 +8,7 @@ import (
 	"github.com/ringkv/ringkv/cmd/ringkv/wholenode"
 )
 
-func init() {
+func init() { //nolint:gochecknoinits // the tests of package cluster have the TestMain
 	cluster.StartTxns = func(t *testing.T, n *cluster.Node) {
 		t.Cleanup(wholenode.StartTxns(n, slog.New(slog.DiscardHandler)).Close)
 	}

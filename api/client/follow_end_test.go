@@ -50,13 +50,14 @@ func TestEntriesFailsIfEntriesFollowTheCounter(t *testing.T) {
 		counter, restoredFrom int64
 		want                  error
 	}{
-		"at the end of a page": {500, 2, client.ErrJournalChanged},
+		"at the end of a page": {1000, 2, client.ErrJournalChanged},
 		"before a hole":        {1, 31, client.ErrTrimmed},
 	} {
 		testnet.Run(t, name, func(t *testing.T) {
 			j := newJournal(t, 1)
 			j.append(1)
 			j.putEntries(c.restoredFrom, 1020)
+			j.putEntries(1021, 2020)
 			j.transact(setCounter(j.key, strconv.FormatInt(c.counter, 10)).Put(j.key+"/9", nil))
 			if got, err := read(j.c.Entries(t.Context(), j.key, client.JournalPosition{}), 0); !errors.Is(err, c.want) {
 				t.Errorf("%d entries, and then %v", len(strings.Fields(got)), err)
@@ -70,21 +71,21 @@ func TestEntriesEndsBesideAFasterWriter(t *testing.T) {
 		j := newJournal(t, 1)
 		var last, yielded int64
 		write := func() {
-			j.putEntries(last+1, last+600)
-			last += 600
+			j.putEntries(last+1, last+1020)
+			last += 1020
 			j.transact(client.NewTxn().Put(j.key, strconv.AppendInt(nil, last, 10)))
 		}
 		write()
 		for e, err := range j.c.Entries(t.Context(), j.key, client.JournalPosition{}) {
 			yielded++
-			if err != nil || e.Position.Number != yielded || yielded > 5000 {
+			if err != nil || e.Position.Number != yielded || yielded > 10_000 {
 				t.Fatalf("element %d is entry %v, %v", yielded, e.Position, err)
 			}
-			if yielded%400 == 0 {
+			if yielded%800 == 0 {
 				write()
 			}
 		}
-		if yielded < 600 {
+		if yielded < 1020 {
 			t.Errorf("only %d entries", yielded)
 		}
 	})

@@ -241,16 +241,16 @@ func TestFollowSurvivesAPauseLongerThanTheChangeLog(t *testing.T) {
 		})
 		node.CloseClientConnections()
 		time.Sleep(time.Minute)
-		j.append(520) // more than a page
+		j.append(1020) // more than a page
 		j.cluster.ForgetChanges()
 		node.Intercept(nil)
 		time.Sleep(time.Minute)
-		for n := 2; n <= 521; n++ {
+		for n := 2; n <= 1021; n++ {
 			want(n)
 		}
 		time.AfterFunc(time.Second, func() { j.append(1) })
 		start := time.Now()
-		if want(522); time.Since(start) > 2*time.Second {
+		if want(1022); time.Since(start) > 2*time.Second {
 			t.Errorf("no new watch has woken it: it took %v", time.Since(start))
 		}
 	})
@@ -259,12 +259,12 @@ func TestFollowSurvivesAPauseLongerThanTheChangeLog(t *testing.T) {
 func TestFollowNoticesAChangeBetweenPages(t *testing.T) {
 	testnet.Run(t, "change", func(t *testing.T) {
 		j := newJournal(t, 1)
-		j.append(501)
+		j.append(1001)
 		next, want := j.follow(client.JournalPosition{})
-		for n := 1; n <= 500; n++ {
+		for n := 1; n <= 1000; n++ {
 			want(n)
 		}
-		j.transact(client.NewTxn().Put(j.entry(500), []byte("restored")))
+		j.transact(client.NewTxn().Put(j.entry(1000), []byte("restored")))
 		if _, err, _ := next(); !errors.Is(err, client.ErrJournalChanged) {
 			t.Error(err)
 		}

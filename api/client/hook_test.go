@@ -290,7 +290,7 @@ func TestHookSeesNeitherLoopsNorWaits(t *testing.T) {
 		}
 		loop("list", "log/", 3, c.List(t.Context(), client.ListOptions{Prefix: "log/"}))
 		loop("list", "log/", 2, c.List(t.Context(), client.ListOptions{Prefix: "log/", Snapshot: true})) // a page, and then a stream
-		loop("entries", j.key, 3, c.Entries(t.Context(), j.key, client.JournalStart()))
+		loop("entries", j.key, 2, c.Entries(t.Context(), j.key, client.JournalStart()))
 		ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
 		defer cancel()
 		loop("follow", j.key, 4, c.Follow(ctx, j.key, client.JournalPosition{Number: 1010})) // the start, the watch, and two polls

@@ -107,7 +107,12 @@ class TestRenewals(unittest.TestCase):
         """Returns why the lock or key that hold returns is lost."""
         self.module.time = trial
         self.module.threading = types.SimpleNamespace(Event=trial.event, Thread=trial.thread, RLock=threading.RLock)
-        self.module._Connection.connect = lambda own, _: setattr(own, "sock", Socket(trial, own.host)) or own.sock
+
+        def connect(connection: Any, _: float) -> Socket:
+            connection.sock = sock = Socket(trial, connection.host)
+            return sock
+
+        self.module._Connection.connect = connect
         held = hold(self.module.Client(*(NODES if direct else NODES[:1]), direct=direct))
         try:
             trial.threads[0]()  # renews, and returns only after a loss

@@ -27,7 +27,7 @@ const (
 	places      = 1 << (4 * placeDigits)
 )
 
-var placeRing, _ = ring.New(places)
+var placeRing, _ = ring.New(places) //nolint:gochecknoglobals // constant
 
 // NewKey returns a random idempotency key whose response is stored in the partition of a key.
 func NewKey(beside []byte) string {
@@ -60,6 +60,8 @@ func Hash(principal, key string) [16]byte {
 }
 
 // tags has, for each place, the last hash tag of two bytes that belongs to it. A test shows that every place has one.
+//
+//nolint:gochecknoglobals // constant once it is computed
 var tags = sync.OnceValue(func() *[places][4]byte {
 	var byPlace [places][4]byte
 	for n := range 1 << 16 {

@@ -94,7 +94,7 @@ func (r *Lister) awaitRanges(ctx context.Context, locked []executor.LockedPartit
 // made sure that v has their replicas.
 func (r *Lister) scanView(ctx context.Context, v engine.View, locked []executor.LockedPartition, req scanRequest, resp *scanResponse) error {
 	req.partitions = resp.led(req.partitions)
-	parts, err := make([]Page, 1), storage.ErrNoIndex
+	parts, err := []Page{{}}, storage.ErrNoIndex
 	next := r.narrowByIndex(v, &req)
 	if req.usesIndex() {
 		parts[0], err = r.scanIndex(ctx, v, locked, &req)

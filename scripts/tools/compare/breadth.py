@@ -1,5 +1,8 @@
 """Runs one job of the table breadth through a Python client, or through redis-py. caller/job/job.go defines its input and output."""
 
+# Debian's redis-py has no types.
+# mypy: disable-error-code="import"
+
 import asyncio
 import json
 import random

@@ -35,7 +35,7 @@ from ._values import Event, GroupEntry, JournalProblem
 from ._watch import Watch, _INITIAL
 
 _SCAN = 600.0  # the longest time for which a worker of a consumer group relies on its watch
-_SORTED, _SORTING = 16_000, 0.5  # a scan sorts up to so many journals at a time, which it has found within so many seconds
+_MOST_FOUND, _SORTING = 16_000, 0.5  # a scan sorts up to so many journals at a time, which it has found within so many seconds
 _SPARE = 64  # turns with a slow call or in a commit that do not count towards the default concurrency
 _REPORT = 3.0  # the longest time between two reports of a group, and between two reads of its definition
 _MAX_LAG = 300.0  # the default, unless a takeover may take longer
@@ -466,7 +466,7 @@ class _Worker:
         """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
         with self._reporting:
             self._reported.clear()
-        found: queue.Queue[Optional[Tuple[str, int]]] = queue.Queue(_SORTED)
+        found: queue.Queue[Optional[Tuple[str, int]]] = queue.Queue(_MOST_FOUND)
         sorter = self.spawn(functools.partial(self._add_sorted, found))
         try:
             for journal in self._unsettled():
@@ -481,7 +481,7 @@ class _Worker:
             some: List[Optional[Tuple[str, int]]] = [first]
             over = time.monotonic() + _SORTING
             with contextlib.suppress(queue.Empty):
-                while some[-1] and len(some) < _SORTED:
+                while some[-1] and len(some) < _MOST_FOUND:
                     some.append(found.get(timeout=max(over - time.monotonic(), 0.0)))
             for name, number in sorted(filter(None, some), key=lambda j: _ring_hash(_full(self.client._prefix, self.journals + j[0]))):
                 self.due.add(name, number, self._during)
