@@ -46,7 +46,6 @@ import json
 import logging
 import math
 import os
-import queue
 import random
 import re
 import socket
@@ -6593,27 +6592,31 @@ class _Worker:
         """Makes each journal of this worker due whose position is not at its last entry, and each folder without a journal."""
         with self._reporting:
             self._reported.clear()
-        found: queue.Queue[Optional[Tuple[str, int]]] = queue.Queue(_MOST_FOUND)
-        sorter = self.spawn(functools.partial(self._add_sorted, found))
+        found: List[Tuple[str, int]] = []
+        adding, done = threading.Lock(), threading.Event()
+
+        def add_sorted() -> None:
+            """Adds journals in the order of their partitions. The turns that run at one time then share their reads and log writes."""
+            with adding:
+                some = found[:]
+                del found[: len(some)]
+                some.sort(key=lambda journal: _ring_hash(_full(self.client._prefix, self.journals + journal[0])))
+                for name, number in some:
+                    self.due.add(name, number, self._during)
+
+        def add_meanwhile() -> None:
+            while not done.wait(_SORTING):
+                add_sorted()
+
+        self.spawn(add_meanwhile)
         try:
             for journal in self._unsettled():
-                found.put(journal)
+                found.append(journal)
+                if len(found) >= _MOST_FOUND:
+                    add_sorted()
         finally:
-            found.put(None)
-            sorter.join()
-
-    def _add_sorted(self, found: queue.Queue[Optional[Tuple[str, int]]]) -> None:
-        """Makes journals due in the order of their partitions, until None. Turns that run at one time then share reads and log writes."""
-        while first := found.get():
-            some: List[Optional[Tuple[str, int]]] = [first]
-            over = time.monotonic() + _SORTING
-            with contextlib.suppress(queue.Empty):
-                while some[-1] and len(some) < _MOST_FOUND:
-                    some.append(found.get(timeout=max(over - time.monotonic(), 0.0)))
-            for name, number in sorted(filter(None, some), key=lambda j: _ring_hash(_full(self.client._prefix, self.journals + j[0]))):
-                self.due.add(name, number, self._during)
-            if not some[-1]:
-                return
+            done.set()
+            add_sorted()
 
     def _unsettled(self) -> Iterator[Tuple[str, int]]:
         """Yields what a scan makes due, each with the number of its last entry."""
