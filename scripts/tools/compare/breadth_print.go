@@ -82,6 +82,9 @@ func (b *breadthRun) print(w io.Writer) error {
 		for _, c := range breadthColumns {
 			cells = append(cells, both(func(s string) float64 { return b.median(k, s, c.value) }))
 		}
+		if k.through == "redis-server" { // the nodes take no part
+			clear(cells[5:7])
+		}
 		fmt.Fprintf(&out, "| %s |\n", strings.Join(cells, " | "))
 		if k.feature == "restore" {
 			waits := both(func(s string) float64 { return b.longestWait(k, s) })
